@@ -1,8 +1,16 @@
-"""Typed access to the chain's records in the store. A record that fails to decode or hash raises StoreDamaged.
+"""How a chain's blocks are laid out in the key-value store, and typed access to those records.
 
-The *base* is the block whose state is on disk. The *tree* holds the canonical blocks above it and all side branches. An
-*undo record* holds the state values that a block overwrote. A *certificate* is the consensus protocol's proof for a
-block, such as a quorum's signatures. A receipt's *moves* are the internal transfers and creations of its transaction.
+Only the state after one block, the *base*, is stored whole. The *tree* consists of the following blocks: the
+canonical ones (on the head's branch) above the base, and the side branches. The tables are:
+
+- HEADERS, BODIES and RECEIPTS, by block hash.
+- CERTIFICATES: block hash -> the consensus protocol's proof for the block, such as a quorum's signatures.
+- UNDO: block hash -> the reward that it paid and the state values that it overwrote, so that the base can move back.
+- CANONICAL: block number -> hash. INDEX: transaction hash -> its block and position.
+- META: single values under the keys below, and one row for each block of the tree.
+
+A record that fails to decode or hash raises StoreDamaged. The `put_*` and `forget*` functions only add to a `Batch`,
+which the caller then writes atomically. *Pruning* deletes old blocks; their headers may be kept for longer.
 """
 
 from collections import OrderedDict
@@ -21,22 +29,23 @@ from raclette.primitives.rlp import as_bytes, as_list, bytes_to_int, int_to_byte
 from raclette.store import contract
 from raclette.store.contract import Batch, Reader, Store, Table
 
-# Versions of the records' format. A store switches to the second with its first receipt that has moves, which older
-# releases would misread.
+# The values of FORMAT_KEY. A store switches to the second with its first receipt that has *moves* (the transfers and
+# contract creations inside a transaction), which older releases would misread.
 FORMAT, FORMAT_WITH_MOVES = 1, 2
 # Keys of the table META.
 FORMAT_KEY = b"chain/format"
 CHAIN_ID_KEY = b"chain/id"
 GENESIS_KEY = b"chain/genesis"
-# A development chain that forks another chain keeps that chain's hash for its first block. This row holds the hash of
-# the header as encoded here, so that the mismatch is not taken for damage.
+# A development chain can continue another network from one of its blocks. That header is stored under the network's
+# hash, but hashes differently in our encoding. This row holds our hash, so that the mismatch is not taken for damage.
 BORROWED_KEY = b"chain/borrowed"
+# The hashes of the head, the last final block and the base.
 HEAD_KEY = b"chain/head"
 FINALIZED_KEY = b"chain/finalized"
 BASE_KEY = b"chain/base"
 # Number of the lowest block whose undo record is kept; absent while none was dropped.
 UNDO_FROM_KEY = b"chain/undo-from"
-# The extent of the per-key state history (`history`): its lowest block's number, then the hash of its highest block.
+# The blocks that the index of past state values (`history`) covers: the lowest one's number, then the highest's hash.
 HISTORY_KEY = b"chain/history"
 # The two numbers of `FirstKept`; absent while nothing is pruned.
 FIRST_BLOCK_KEY = b"chain/first"
@@ -93,7 +102,7 @@ def put_kept(batch: Batch, store: Reader, kept: FirstKept) -> None:
 
 
 class Archive:
-    """The reader of block records, with a header cache."""
+    """The reader of block records. Deletions go through it too, since they must also drop its cached headers."""
 
     def __init__(self, store: Store) -> None:
         self.store = store
@@ -148,7 +157,7 @@ class Archive:
         return Block(header, body)
 
     def body_size(self, header: Header) -> int:
-        """Return the size of a stored body in bytes, without decoding it."""
+        """Return the size of a stored body in bytes, without decoding it; 0 if it is missing."""
         return len(self.store.get(Table.BODIES, header.hash) or b"")
 
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
@@ -163,6 +172,7 @@ class Archive:
         """Return the canonical block hashes at these numbers. Raises StoreDamaged."""
         keys = list(map(number_key, numbers))
         hashes = self.store.get_many(Table.CANONICAL, keys)
+        # For a missing row, `need_hash` serves to raise the error.
         return [stored or self.need_hash(Table.CANONICAL, key) for key, stored in zip(keys, hashes, strict=True)]
 
     def hash_at(self, table: Table, key: bytes) -> bytes | None:
@@ -224,7 +234,7 @@ class Archive:
             self._headers.pop(block_hash, None)
 
     def forget_settled(self, batch: Batch, hashes: Sequence[bytes]) -> None:
-        """Delete the records of blocks below the base that have neither transactions nor certificates."""
+        """Delete canonical blocks that the base moves back over. They must have no transactions or certificates."""
         for table in (Table.HEADERS, Table.BODIES, Table.RECEIPTS, Table.UNDO):
             batch.delete_all(table, hashes)
         for block_hash in hashes:
@@ -245,9 +255,10 @@ def put_tree(batch: Batch, header: Header, reward: Reward) -> None:
 
 
 def encode_receipts(receipts: Iterable[Receipt]) -> bytes:
-    """Encode receipts for storage: type, status and gas, without the consensus encoding's 259 constant bytes.
+    """Encode receipts as an RLP list, without the log blooms, which can be recomputed from the logs.
 
-    A receipt with logs or moves is a list of that record, its logs and, if any, its moves.
+    Each item is `record`, `[record, logs]` or `[record, logs, moves]`, the shortest form that holds the receipt.
+    `record` is the transaction's type (one byte), its success (one byte) and the block's gas used so far.
     """
     return rlp.encode([_receipt_item(receipt) for receipt in receipts])
 

@@ -1,11 +1,16 @@
-"""Protocol-independent message mutation for Byzantine nodes: change one wire field and sign again with the own key.
+"""Lies for simulated Byzantine nodes, made without knowing the protocol: change one field and sign again.
 
-It expects one kind byte followed by RLP, as this project's codecs write; other encodings yield nothing. Mutants that do
-not decode or need another node's signature are dropped.
+Random corruption rarely gets past a signature check, and so tests little. `signed_mutants` instead encodes an honest
+message, edits the bytes and renews the author's signatures. From a vote for (round 5, block A), it makes *mutants* such
+as (6, A), (4, A) and (5, B). Those that do not decode, or would need another node's signature, are dropped.
 
-Only simulations and conformance tests use it; `signed_mutants` is the main entry. A *mutant* is a changed message. A
-*claim* is a signature in a message, with its author and digest. `IdealSignatures` is the simulator's scheme: `tag`
-signs and `holds` verifies.
+- The `engine` implements the consensus protocol, but serves here only to encode and decode.
+- A *payload* is an encoded message: one byte for its kind, then RLP. Fields in other encodings are not found.
+- An *item* (typed `Any`) is decoded RLP: bytes or a list of items. Its meaning is guessed from its length.
+- A *claim* is a signature in a message, with its author and digest.
+- `IdealSignatures` is the simulator's signature scheme: `tag` signs for any node id, and `holds` verifies.
+
+`items_of` and `exchange` are separate tools, with which the conformance tests build mutants of their own.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -42,7 +47,7 @@ def signed_mutants(
     *,
     far: bool = False,
 ) -> list[Message]:
-    """Return validly signed mutants of `author`'s message.
+    """Return validly signed and distinct mutants of a message; none unless `author` has signed it.
 
     A field that holds one of the block `hashes` is replaced with another of them. `chain` supplies a proposed block's
     ancestors, so that a mutant can propose it on another parent. With `far`, integer fields also get the extreme values
@@ -53,6 +58,7 @@ def signed_mutants(
         return []
     mutants: list[Message] = []
     payload = engine.encode(message)
+    # Each candidate is a payload, with the new block that it proposes, or None if only a field was changed.
     for changed, block in (
         *_other_blocks(payload, message, chain),
         *((mutated, None) for mutated in _mutated_payloads(payload, hashes, FAR if far else ())),
@@ -61,7 +67,7 @@ def signed_mutants(
         if mutant is None:
             continue
         if carries_block(mutant) and carries_block(message):
-            # The wire format omits block bodies, so attach the body that belongs to the mutant's header.
+            # A proposal's payload has only the header, so attach the block. Drop a mutant whose header fits none.
             body = block if block is not None else message.block
             if body is None or body.header != mutant.header:
                 continue
@@ -83,6 +89,7 @@ def signed_as(engine: Engine, signatures: IdealSignatures, author: bytes, payloa
                 return None
             for claim in invalid:
                 signature = signatures.tag(author, claim.digest)
+                # The signature is swapped in the raw bytes, which keeps the RLP valid only at equal length.
                 if len(signature) != len(claim.signature):
                     return None
                 payload = payload.replace(claim.signature, signature)
@@ -104,23 +111,24 @@ def _other_blocks(payload: bytes, message: Message, chain: LightChain | None) ->
 
 
 def _other_headers(header: Header, transactions: Sequence[bytes], chain: LightChain | None) -> Iterator[Header]:
-    """Yield the header one second later (equivocation), on its grandparent, and with corrupt consensus fields."""
+    """Yield the header one second later, on its grandparent, and with a bit flipped in each field below."""
     yield replace(header, timestamp=header.timestamp + 1)
     parent = chain.header(header.parent_hash) if chain is not None else None
     grandparent = chain.header(parent.parent_hash) if chain is not None and parent is not None else None
     if grandparent is not None:
         yield moved(header, grandparent, transactions)  # also adjusts the number and the state root
+    # Protocols keep their own data in these two fields.
     for extra in _corrupt_extras(header.extra_data):
         yield replace(header, extra_data=extra)
     yield replace(header, mix_hash=flipped(header.mix_hash))
 
 
 def _corrupt_extras(extra: bytes) -> Iterator[bytes]:
-    """Yield the extra data with one bit flipped, in each item if it is an RLP list."""
+    """Yield copies of `extra` with one bit flipped: one for each non-empty string of an RLP list, else just one."""
     try:
         items = rlp.decode(extra)
     except DecodeError:
-        items = b""
+        items = b""  # not RLP: treat it like any other value that is no list
     if not isinstance(items, list):
         yield from [flipped(extra)] if extra else []
         return
@@ -153,7 +161,7 @@ def _mutated_payloads(payload: bytes, hashes: Sequence[bytes], extreme_numbers: 
 
 
 def _nested_items(items: Any, depth: int) -> Iterator[tuple[Callable[[Any], Any], Any]]:
-    """Yield (setter, item) for each item of nested lists. The setter returns the previous value."""
+    """Yield (setter, item) down to `depth` levels. The setter edits `items` in place and returns the old item."""
     if not isinstance(items, list) or not depth:
         return
     for index, item in enumerate(items):
@@ -178,6 +186,7 @@ def _replacements(item: Any, hashes: Sequence[bytes], extreme_numbers: Sequence[
             yield rlp.int_to_bytes(number - 1)
         yield from map(rlp.int_to_bytes, extreme_numbers)
     elif len(item) == HASH_BYTES and item in hashes:
+        # Only known block hashes are replaced, each by the first other one. Other values of this length stay.
         yield from [other for other in hashes if other != item][:1]
 
 
@@ -194,7 +203,8 @@ def exchange(items: list[Any], donors: Sequence[list[Any]]) -> Iterator[None]:
     """Mutate `items` in place, one nested item at a time, and yield while each mutation is in effect.
 
     An item is emptied, then replaced with the item at the same position in each of `donors`, the fields of other
-    messages. `items` is as before once the iterator is exhausted.
+    messages. For example, [a, b] with the donor [c, b] becomes [b"", b], [c, b] and [a, b""] in turn. The caller reads
+    `items` at each yield; it is as before once the iterator is exhausted.
     """
     for index, item in enumerate(items):
         donated = [donor[index] for donor in donors if index < len(donor)]

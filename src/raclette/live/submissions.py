@@ -1,8 +1,16 @@
 """Intake of local clients' transactions: decodes them in batches and submits them to the node.
 
-A transaction takes four steps. The ledger (the chain's application) decodes it; its slow checks, such as ballot proofs,
-run in a thread; the node admits or refuses it; and the client waits until the node's queued *effects* are done, among
-them the `Flush` that syncs the database. Consensus shares the event loop, so the work is cut into slices.
+Clients share the event loop with consensus. Batches make their transactions cheaper, but a long one would delay votes,
+so the work is cut into short pieces. Each transaction takes four steps:
+
+1. The ledger (the chain's application) decodes it.
+2. Its slow checks, such as ballot proofs, run in a thread. This only fills the ledger's cache of their results.
+3. The node admits it to the mempool or refuses it, and queues the I/O that follows from that, its *effects*.
+4. The client waits until that queue is drained, including the `Flush` effect that syncs the database.
+
+There are two independent paths. `submit` gathers many clients' single transactions into one batch per turn of the loop.
+`submit_many` cuts one client's list into *jobs* by count, and each job into *slices* by CPU time. On both, a `Refused`
+travels as a value in its transaction's place, so that results keep the order of the inputs.
 """
 
 import asyncio
@@ -25,7 +33,7 @@ _log = Logger("host")
 JOB_TRANSACTIONS = 256
 # Single transactions that are decoded in one turn of the event loop, so that votes wait only milliseconds.
 TURN_TRANSACTIONS = 64
-# CPU seconds for which a batch may occupy the loop, and so delay consensus. Longer slices make larger blocks, which
+# CPU seconds for which a slice may occupy the loop, and so delay consensus. Longer slices make larger blocks, which
 # cost less per transaction.
 SLICE_SECONDS = 0.02
 # Transactions decoded between two readings of the clock, which are not free.
@@ -50,7 +58,8 @@ class Submissions:
     ) -> None:
         """Use `submit` to pass transactions to the node; it returns each one's refusal or None.
 
-        `has_failed` tells whether the node has failed. With `threaded`, `submit_many` decodes in a thread.
+        `has_failed` tells whether the node has failed. With `threaded`, `submit_many` decodes in a thread. `slow`
+        runs step 2, which is skipped if it is None.
         """
         self._decode = decode
         self._slow = slow
@@ -59,7 +68,8 @@ class Submissions:
         self._has_failed = has_failed
         self._decode_thread = ThreadPoolExecutor(1, "decode") if threaded else None
         self._intake_lock = asyncio.Lock()  # lets only one job of `submit_many` submit its slices at a time
-        # Queued single transactions, with the futures of their clients.
+        # The queue of `submit`: each encoded transaction, with the future for its hash or refusal. While it is not
+        # empty, one call of `_submit_arrived` is scheduled.
         self._arrived: list[tuple[bytes, asyncio.Future[bytes | Refused]]] = []
 
     async def submit(self, raw: bytes) -> bytes:
@@ -67,7 +77,7 @@ class Submissions:
         loop = asyncio.get_running_loop()
         answer: asyncio.Future[bytes | Refused] = loop.create_future()
         self._arrived.append((raw, answer))
-        if len(self._arrived) == 1:  # otherwise the call is already scheduled
+        if len(self._arrived) == 1:  # the queue was empty
             loop.call_soon(self._submit_arrived)
         result = await answer
         if isinstance(result, Refused):
@@ -85,7 +95,7 @@ class Submissions:
             try:
                 decoded.append(self._decode_one(raw))
                 answers.append(answer)
-            except Exception as error:  # a ledger's bug fails only this transaction
+            except Exception as error:  # a ledger's bug is raised in this client's `submit` only
                 _resolve(answer, error)
         if (task := self._start_slow_checks(decoded)) is None:
             self._submit_and_answer(decoded, answers)
@@ -93,6 +103,7 @@ class Submissions:
             task.add_done_callback(partial(self._submit_and_answer, decoded, answers))
 
     def _start_slow_checks(self, decoded: Iterable[Transaction | Refused]) -> "asyncio.Task[float] | None":
+        """Start step 2; return None if there is nothing to wait for. The task's result, its CPU time, is unused."""
         return None if self._slow is None else self._slow.start(tx for tx in decoded if not isinstance(tx, Refused))
 
     def _submit_and_answer(
@@ -126,19 +137,20 @@ class Submissions:
         if self._decode_thread is not None:
             decoded = await asyncio.get_running_loop().run_in_executor(self._decode_thread, list, decoded)
         elif self._slow is not None:
+            # The slow checks and the loop below both iterate over the transactions, so they must be in a list.
             decoded = [tx async for tx in _decode_in_slices(decoded)]
         if (task := self._start_slow_checks(decoded)) is not None:
-            await asyncio.wait([task])
+            await asyncio.wait([task])  # unlike `await task`, neither raises its error nor passes on cancellation
         results: list[bytes | Refused] = []
         async with self._intake_lock:
-            batch: list[Transaction | Refused] = []
+            batch: list[Transaction | Refused] = []  # the current slice
             began = time.thread_time()
             for tx in decoded:
                 batch.append(tx)
                 if not len(batch) % CLOCK_CHECK_EVERY and time.thread_time() - began > SLICE_SECONDS:
                     results += self._submit_decoded(batch)
                     batch.clear()
-                    await asyncio.sleep(0)
+                    await asyncio.sleep(0)  # lets consensus run; other jobs still wait for the lock
                     began = time.thread_time()
             results += self._submit_decoded(batch)
         return results
@@ -175,7 +187,7 @@ class Submissions:
         try:
             await self._effects.drained()  # the queue cancels this future if it fails
         except asyncio.CancelledError:
-            if not self._has_failed():
+            if not self._has_failed():  # an ordinary cancellation, such as that of the client's task
                 raise
             raise Refused("node-failed", "the node has stopped") from None
 
@@ -189,7 +201,7 @@ async def _decode_in_slices(decoded: Iterable[Transaction | Refused]) -> AsyncIt
 
 
 def _resolve(answer: "asyncio.Future[bytes | Refused]", result: bytes | Exception) -> None:
-    """Complete the future unless its client has gone."""
+    """Complete the future unless its client has cancelled it. Only errors other than Refused become exceptions."""
     if answer.done():
         return
     if isinstance(result, bytes | Refused):

@@ -1,8 +1,15 @@
 """Read-only interface of a node for RPC, CLI and checkers. Each answer is a consistent snapshot.
 
-`reads.py` implements it for a node, and the development chain has its own implementation. The *engine* runs the
-consensus protocol, a *certificate* is a quorum's signatures that make a block final, and a *term* is the period of one
-validator set.
+With `NodeView`, those readers need not know a node's parts, and work equally on a networked node (`reads.py`) and on
+the single-process development chain. The chain that it shows is ordered like this:
+
+    genesis <= finalized (never reverted) <= safe (unlikely to be reverted) <= head
+
+- *Canonical* blocks are those on the head's branch. A block's *number* is its height.
+- The *engine* runs the consensus protocol, and the *ledger* is the application that executes transactions.
+- A *certificate* is a quorum's signatures that make a block final. Proof of work has none.
+- A *term* is the period of one validator set.
+- To *prune* is to delete old blocks. Old states are dropped separately (`oldest_state`).
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -26,14 +33,15 @@ class Located:
     """A transaction in a canonical block."""
 
     header: Header
-    index: int
+    index: int  # its position in the block
     transaction: Transaction
 
 
 class PeerInfo(NamedTuple):
-    """A linked peer. `score` starts at 0 and falls with faults.
+    """A connected peer. `score` starts at 0 and falls with faults.
 
-    `height` (its head) and `first` (its lowest unpruned block) are from its last status message, and unverified.
+    `height` (its head) and `first` (its lowest unpruned block) are from its last status message, and unverified. Both
+    are 0 before its first one.
     """
 
     node_id: bytes
@@ -54,7 +62,8 @@ class SyncProgress(NamedTuple):
 class HeightEvidence(NamedTuple):
     """What a node with the blocks from `first` to `head` knows of the chain's height.
 
-    `health/lag_watch.py` decides from it whether the node is behind. Always `head <= known <= believed <= claimed`.
+    Peers can lie about their height, so there are three estimates, from the best founded to the most trusting:
+    `head <= known <= believed <= claimed`. `health/lag_watch.py` decides from them whether the node is behind.
     """
 
     first: int
@@ -62,21 +71,22 @@ class HeightEvidence(NamedTuple):
     # The height shown by certificates, proof of work, a block that the operator has configured as trusted, a download
     # under way, or the claims of more validators than may be Byzantine.
     known: int
-    # Like `known`, but at least the height that all peers claim, unless one of them has failed to show its headers.
+    # Equal to `claimed`, but only `known` once a peer has failed to deliver the headers that it claimed to have.
     believed: int
-    # Like `known`, but at least the height that all peers claim, even if they have failed to show it.
+    # The lowest height that any peer reports, if all are ahead of us and that is more than `known`; else `known`.
     claimed: int
     # Whether a linked peer has reported its height.
     is_heard: bool = True
     # Whether the peers with later blocks have all pruned the block that this node needs next.
     is_pruned_away: bool = False
-    # Whether no block can be made without this node's vote.
+    # Whether no block can be made without this node's vote. Peers' claims are then ignored.
     is_indispensable: bool = False
     # The time since peers last confirmed that the node is current; None where no quorum decides blocks.
     age_ms: int | None = None
-    # Whether the node is a validator, and the validators that it cannot reach are a quorum.
+    # Whether the node is a validator, and the validators that it cannot reach are a quorum: they could decide
+    # blocks without its noticing.
     misses_quorum: bool = False
-    # The node's monotonic time in ns.
+    # When this was collected, in ns on the node's monotonic clock.
     now: int = 0
     # The number of the block `NodeView.safe`, and the latest time, on that clock, at which it can have been made.
     safe: int = 0
@@ -85,20 +95,24 @@ class HeightEvidence(NamedTuple):
 
 @runtime_checkable
 class SkimsHeaders(Protocol):
-    """A view of a stored chain that can filter headers by log bloom without decoding them."""
+    """An optional ability of a view: to filter headers, without decoding them, by the Bloom filter of their logs."""
 
     def headers_with(self, number: int, count: int, is_wanted: Callable[[bytes], bool]) -> list[Header]:
         """Return the headers, of `count` canonical blocks from `number`, whose log bloom `is_wanted`."""
 
 
 class NodeView(Protocol):
-    """The node's read side. `header`, `canonical`, `block` and `receipts` raise Pruned below `first`."""
+    """The node's read side.
+
+    `header`, `canonical`, `block` and `receipts` return None for an unknown block, and raise Pruned for one that is
+    known to lie below `first`.
+    """
 
     node_id: bytes
     # The tip, in wei per gas, that is customary on this chain even while blocks are not full.
     usual_tip: int
     ledger: Ledger
-    # True if RPC's "pending" block must reflect the whole mempool at once; False allows a slightly stale one.
+    # RPC's "pending" block previews the next block. True if it must reflect the whole mempool at once, without a lag.
     pending_is_exact: bool
 
     @property
@@ -138,7 +152,7 @@ class NodeView(Protocol):
         """Return the state after a block, or None if it is no longer kept."""
 
     def reward(self, header: Header) -> Reward:
-        """Return what a block pays."""
+        """Return a block's reward: an amount for its beneficiary, or shares for several accounts."""
 
     def issued(self, number: int) -> int:
         """Return the rewards paid for blocks 1 to `number`, in the ledger's smallest unit."""
@@ -161,20 +175,24 @@ class NodeView(Protocol):
 
     @property
     def version(self) -> object:
-        """A value that changes whenever the head's state or the mempool does."""
+        """An opaque value, to compare for equality, that changes whenever the head's state or the mempool does."""
 
     def next_context(self) -> BlockContext:
-        """Return the context of a block that this node would make on the head now."""
+        """Return what transactions would see of a block made on the head now, such as its number and time."""
 
     @property
     def oldest_state(self) -> int:
         """Number of the first block whose state, like that of all since, can be asked for."""
 
     def mempool(self) -> dict[str, Any]:
-        """Return the mempool's counts and bytes: {"pending", "queued", "bytes", "limit"}."""
+        """Return the mempool's statistics.
+
+        Among them are "pending" (transactions with no nonce missing before them), "queued" (the others), "bytes" and
+        "limit" (the capacity in transactions).
+        """
 
     def pooled_transactions(self, limit: int) -> Sequence[Transaction]:
-        """Return pooled transactions, best first."""
+        """Return up to `limit` pending transactions, in the order in which a block would take them."""
 
     def peers(self) -> Sequence[PeerInfo]: ...
     def consensus(self) -> dict[str, Any]:
@@ -184,7 +202,7 @@ class NodeView(Protocol):
         """Return the validator sets from genesis to the last final block; None if the protocol has no terms."""
 
     def proposals(self) -> "Sequence[Proposal]":
-        """Return the open proposals for the next term."""
+        """Return the proposed changes of validators or parameters that are open for approval."""
 
     def syncing(self) -> SyncProgress | None:
         """Return the sync progress; None when not behind."""
@@ -196,7 +214,7 @@ class NodeView(Protocol):
         """Return the node's inputs to the health checks."""
 
     def evidence(self) -> Sequence[dict[str, Any]]:
-        """Return the collected evidence of misbehaviour."""
+        """Return proofs of misbehaviour, such as double votes, each as {"accused", "reason", "proof"}."""
 
     def cautions(self) -> Sequence[str]:
-        """Return the risks of the genesis parameters, one line each (`ProtocolParameters.cautions`, `cautions_of`)."""
+        """Return warnings about risky protocol and ledger parameters in force, one line each."""

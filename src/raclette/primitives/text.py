@@ -1,7 +1,13 @@
 """Locale-independent decoding of user-written text, TOML and JSON, with helpful syntax errors.
 
-Accepts UTF-8, any encoding with a byte-order mark, and Windows, Unix or old Mac line endings. Other encodings are
-rejected, since guessing could give one file different meanings on two machines.
+People save files with any editor, and paste from web pages and word processors. This module repairs the clear cases,
+and otherwise names the likely mistake:
+
+- `decode` accepts UTF-8, or UTF-16 and UTF-32 with a byte-order mark (BOM), and any line endings. It rejects other
+  encodings, since guessing could give one file different meanings on two machines.
+- `parse_toml` and `parse_json` repair odd spaces outside strings. They report curly quotes, but do not repair them.
+- `with_plain_signs` repairs quotes and dashes too, in a command line: `–memo “a b”` becomes `--memo "a b"`.
+- `sendable`, `check_typed` and `STEERING` let other modules deal with characters that are unsafe to encode or show.
 """
 
 import json
@@ -28,7 +34,9 @@ _BOM = "\ufeff"
 _ODD_SPACES = "\u00a0\u1680\u2000-\u200b\u202f\u205f\u2060\u3000\ufeff"
 # Replacements for the zero-width characters among them; all others become a plain space.
 _PLAIN_SPACE = {"\u200b": "", "\u2060": "", _BOM: ""}
-# Quoted text and comments, which stay unchanged. An unclosed quote matches to the end, so it is scanned once.
+# Quoted text and comments, which stay unchanged. For TOML: multi-line strings in double and in single quotes, one-line
+# strings likewise, and comments. Closing quotes are optional and `++` and `*+` never backtrack, so that an unclosed
+# string is scanned only once.
 _QUOTED = {
     "TOML": r'"""(?:[^\\]|\\.)*?(?:"""|\Z)|'
     r"'''.*?(?:'''|\Z)|"
@@ -44,6 +52,8 @@ _QUOTED_OR_ODD_SPACE = {syntax: f"(?s)({quoted})|([{_ODD_SPACES}])" for syntax, 
 _CURLY_QUOTES = "“”„‟‘’‚‛«»"
 # What word processors do to a shell line. The alternatives, in order: an argument in ASCII quotes, which is kept; one
 # in curly double quotes; in mixed double quotes; in curly or mixed single quotes; a dash before an option or number.
+# "Mixed" pairs an ASCII quote with a curly one. `(?<!\S)` and `(?!\S)` demand whitespace or the line's edge, so an
+# apostrophe inside a word is no quote. `option` only looks ahead, and is not replaced.
 _TYPOGRAPHY = (
     r"""(?<!\S)(?:"(?:[^"\\]|\\.)*"|'[^']*')(?!\S)"""
     r"""|(?<!\S)[“”„‟«»](?P<double>[^“”„‟«»]*)[“”‟«»](?!\S)"""
@@ -60,7 +70,8 @@ _JSON_CAUSES = {
     "'": 'strings need double quotes, as "text"',
     "`": "remove the Markdown fence (```)",
 }
-# Likewise for TOML: the message of `tomllib`, the text at the error position, and the likely cause.
+# Likewise for TOML: (a part of `tomllib`'s message, or "" for any; a regex for the text from the error's position on;
+# the likely cause). The first matching row wins.
 _TOML_CAUSES = (
     ("", "`", _JSON_CAUSES["`"]),
     ("", r"//|;", "a comment begins with #"),
@@ -124,7 +135,7 @@ def sendable(text: str) -> str:
 
 
 def check_typed(text: str) -> None:
-    """Raise TextError, without quoting the text, if an argument or variable was not valid UTF-8.
+    """Raise TextError, without quoting the text, if an argument or environment variable was not valid UTF-8.
 
     Python represents invalid bytes there as lone surrogates, which `encode` rejects.
     Guessing the intended characters could pay, publish or encrypt something unintended.
@@ -159,6 +170,7 @@ def _toml_error(text: str, message: str) -> TextError:
     culprit = line_text[column - 1 : column]
     if not culprit:  # the error is at the line's end: a curly quote may have been meant to close a string
         culprit = next((character for character in line_text if character in _CURLY_QUOTES), "")
+    # Probably a Windows path in double quotes, such as "C:\Users", whose backslashes TOML reads as escapes.
     if "\\" in line_text and ("hex value" in message or "Unescaped" in message):
         message = f"{message}; a path with backslashes goes in single quotes, or has / instead"
     rest = line_text[column - 1 :]
@@ -185,9 +197,9 @@ def parse_json(
         return json.loads(text, object_pairs_hook=pairs, parse_int=number, parse_float=number, parse_constant=constant)
     except json.JSONDecodeError as error:
         raise _json_error(text, error) from None
-    except ConfigError:  # `pairs` has found a mistake
+    except ConfigError:  # a hook's own error, such as for a duplicate key, passes unchanged
         raise
-    except ValueError:
+    except ValueError:  # Python's limit on digits, as in `parse_toml`
         raise TextError("not JSON: a number is too long") from None
 
 
@@ -201,6 +213,7 @@ def _json_error(text: str, error: json.JSONDecodeError) -> TextError:
     """Convert a `json` error, naming the likely cause where its message would mislead."""
     position = error.pos
     if error.msg.startswith("Illegal trailing comma"):  # since 3.13, Python stops at the comma and not at the bracket
+        # Move on to the bracket, so that all versions give the same message and line.
         position = len(text) - len(text[position + 1 :].lstrip())
     before, culprit = text[:position].rstrip(), text[position : position + 1]
     message = _describe_non_ascii(culprit) or f"not JSON: {_JSON_CAUSES.get(culprit, error.msg)}"
@@ -213,7 +226,7 @@ def check_depth(text: str, depth_max: int) -> None:
     """Raise TextError if JSON text is nested deeper than `depth_max`. Call before parsing."""
     depth = 0
     for bracket in _BRACKETS.findall(text):
-        depth += 1 if bracket in ("[", "{") else -1
+        depth += 1 if bracket in ("[", "{") else -1  # the final empty match also subtracts, harmlessly
         if depth > depth_max:
             raise TextError(f"nested too deeply; the limit is {depth_max} levels")
 
@@ -235,9 +248,10 @@ def with_plain_signs(line: str) -> str:
 def _ascii_replacement(match: re.Match[str]) -> str:
     """Return the ASCII shell text for a match of `_TYPOGRAPHY`."""
     if match["dash"]:  # editors turn two hyphens into a dash
+        # A word is a long option. One letter is a short option, and a digit begins a negative number.
         return "--" if len(match["option"]) > 1 else "-"
     content = next((match[name] for name in ("double", "mixed", "single") if match[name] is not None), None)
-    if content is None:
+    if content is None:  # the first alternative: already in ASCII quotes
         return match[0]
     return '"' + content.replace("\\", "\\\\").replace('"', '\\"') + '"'
 

@@ -1,10 +1,12 @@
 """The faucet: pays new users from the operator's account, one request at a time and within limits.
 
-A grant is on disk before its transaction is sent. After a crash, a repeated request resends the same transaction, so no
-request is paid twice.
+Anyone may ask, so limits per request, account, network and day keep one client from draining it. A client's *network*
+is its IPv4 /24 or IPv6 /64, and a *day* is the last 24 hours. Amounts are in wei, and times in nanoseconds.
 
-A *grant* is the stored record of one payment, and the `GrantBook` holds the recent ones. A client's *network* is its
-IPv4 /24 or IPv6 /64, whose addresses share limits. A *day* means the last 24 hours.
+Each payment is recorded as a *grant*, which includes the signed transaction and is on disk before that is sent. A
+repeated request, even after a crash, finds its grant and resends the same transaction instead of paying twice. The
+limits are computed from the grants too. Both last only while the `GrantBook` keeps a grant: for 30 days (`RETENTION`),
+unless the book fills up and evicts its smallest ones.
 """
 
 import asyncio
@@ -28,7 +30,7 @@ from raclette.store.unique_signer import UniqueSigner
 REQUEST_LENGTH_MAX = 64
 # A client's IP address is cut to this many characters.
 NETWORK_LENGTH_MAX = 64
-# Default daily share of one network, as a multiple of the largest request.
+# A network's *share* is the amount that it may receive in a day. By default it is this many times `request_max`.
 NETWORK_REQUESTS = 5
 # The node refuses with these reasons while it stops, perhaps after it has accepted the transaction. So the grant is
 # kept, and a repeated request resends the same transaction.
@@ -47,8 +49,8 @@ class FaucetLimits:
     day_max: int = 10_000 * ETHER
     # The most requests that one network is granted in a day.
     network_day_max: int = 100
-    # The most that one network may receive in a day. 0 means five times `request_max`, and more while the day's grants
-    # are within half of `day_max` and half of the balance.
+    # A network's share, as a hard limit. 0 selects the default share, which a network may exceed while the faucet has
+    # plenty left (`_can_exceed_share`).
     network_max: int = 0
 
 
@@ -72,13 +74,14 @@ class Faucet:
     def __init__(self, host: FaucetHost, key: AccountKey, book: GrantBook, limits: FaucetLimits | None = None) -> None:
         """Open the faucet. Raises ConfigError if the ledger has no payments."""
         # The payer builds and signs transactions for this chain's ledger (its application). `UniqueSigner` adds fresh
-        # entropy to each signature.
+        # entropy to each signature. The earlier payments are passed since some may be pending and have spent coins.
         self._payer = make_payer(host.view, UniqueSigner(key), book.payments())
         self.limits = limits or FaucetLimits()
         self._host = host
         self._key = key
         self._book = book
         book.clamp_future_times(host.now())  # grants made while the clock was ahead would count for too long
+        # Held from the check of limits until submission, so that two payments never get the same nonce or coin.
         self._one_at_a_time = asyncio.Lock()
 
     @property
@@ -99,8 +102,9 @@ class Faucet:
     async def give(
         self, address: bytes, amount: int, *, name: str = "", request: str = "", client: str = ""
     ) -> dict[str, Any]:
-        """Pay `amount` wei to `address`; return the transaction's "hash", the "amount" and the flag "again".
+        """Pay `amount` wei to `address`; return the transaction's "hash", the "amount" (hex) and the flag "again".
 
+        It returns once the node has accepted the transaction, without waiting for a block.
         `request` is an idempotency key for this address; the empty string is a key too. A repeated request is not paid
         again, and its answer has "again" set. `name` is an optional account name on the ledger, which is only checked:
         it must be free or belong to the address. `client` is the caller's IP address.
@@ -113,7 +117,8 @@ class Faucet:
             raise Refused("faucet-request", f"`request` is too long; use at most {REQUEST_LENGTH_MAX} characters")
         async with self._one_at_a_time:
             self._book.forget_before(self._host.now() - RETENTION)
-            # Try the key as typed, which releases up to 0.22 stored, and then the form that `id_key` normalises.
+            # New grants use `id_key`, under which keys that look alike are equal. Stored grants of releases up to 0.22
+            # have the key as typed, so try that first.
             grant_id = request_id(address, request)
             if self._book.get(grant_id) is None:
                 grant_id = request_id(address, id_key(request))
@@ -127,7 +132,7 @@ class Faucet:
                     )
                 return _response(await self._send_again(grant_id, grant), grant.amount, again=True)
             self._check_name(name, address)
-            network = network_of(client[:NETWORK_LENGTH_MAX]) or "unknown"
+            network = network_of(client[:NETWORK_LENGTH_MAX]) or "unknown"  # clients without an address share limits
             self._check_limits(address, amount, network)
             return _response(await self._pay(grant_id, address, amount, network), amount, again=False)
 
@@ -137,6 +142,7 @@ class Faucet:
             raise Refused("name-taken", f"the name {name!r} is taken")
 
     def _check_limits(self, address: bytes, amount: int, network: str) -> None:
+        """Raise Refused if a new grant would exceed a limit, or the balance with its fee. Records nothing."""
         limits, book, day_ago = self.limits, self._book, self._host.now() - DAY
         if amount > limits.request_max:
             maximum = format_amount(limits.request_max)
@@ -163,8 +169,8 @@ class Faucet:
 
     def _can_exceed_share(self, granted: int, amount: int) -> bool:
         """Return whether a network may exceed its default share, when the day's grants total `granted` wei."""
-        # That is allowed while the day's grants stay within half of `day_max` and half of the balance. The grants are
-        # not added back to the balance, since it still includes those that are pending.
+        # It may while all networks' grants of the day, with this one, stay within half of `day_max` and half of the
+        # balance at the head block. The rest is left for networks that are within their share.
         return not self.limits.network_max and 2 * (granted + amount) <= min(self.limits.day_max, self._balance())
 
     async def _pay(self, grant_id: bytes, address: bytes, amount: int, network: str) -> bytes:
@@ -177,7 +183,7 @@ class Faucet:
         except Refused as refusal:
             if refusal.reason in _OUTCOME_UNKNOWN:
                 raise
-            self._book.forget(grant_id)
+            self._book.forget(grant_id)  # certainly unpaid, so it must not count towards the limits
             raise _client_refusal(refusal) from None
 
     def _sign(self, address: bytes, amount: int) -> bytes:
@@ -187,7 +193,10 @@ class Faucet:
             raise _client_refusal(refusal) from None
 
     async def _send_again(self, grant_id: bytes, grant: Grant) -> bytes:
-        """Resend the grant's transaction unless it is included or pooled; return its hash. Raises Refused."""
+        """Return the hash of a transaction that pays the grant, resending it if the node has lost it. Raises Refused.
+
+        If it can never execute, a new payment replaces it, without a check of the limits: the grant already counts.
+        """
         view, transaction_hash = self._host.view, keccak256(grant.raw)
         # `locate` finds a transaction in the chain, and `pooled` in the mempool.
         if view.locate(transaction_hash) is not None or view.pooled(transaction_hash) is not None:
@@ -203,7 +212,9 @@ class Faucet:
             # `view.first` is the oldest unpruned height, or 0 if nothing is pruned.
             oldest = view.canonical(view.first) if view.first else None
             if oldest is not None and grant.at < oldest.timestamp * SECOND + DAY:
-                return transaction_hash  # a pruned block may have it; the day allows for wrong clocks
+                # The grant is old enough for a pruned block, allowing a day for wrong clocks. Assume that it was paid,
+                # rather than risk paying twice.
+                return transaction_hash
             # The account has paid something else with this nonce or coin: the old transaction can never be executed.
             return await self._pay(grant_id, grant.address, grant.amount, grant.network)
 

@@ -1,8 +1,15 @@
 """Outbound connections: one task per wanted peer dials until it is linked, and again when the link is lost.
 
-A peer is *wanted* if the transport is to keep a *link* (an authenticated connection) with it. In each round, the peer's
-configured addresses (`want`) and learned ones (`suggest`) are tried in turn. The back-off between rounds doubles from
-the limit `redial_first` to `redial_last`, with jitter, and resets after a link that outlasted it.
+A peer, named by its node id, is *wanted* if the transport is to keep a *link* (an authenticated connection) with it.
+Either side may open the link, so a task dials only while there is none. The transport owns the links: it learns of each
+success or failure from the `Link` itself.
+
+A *round* tries each of the peer's addresses once: the *configured* ones (`want`), then the *learned* ones (`suggest`).
+After a failed round or a lost link, the task backs off. That pause doubles from `limits.redial_first` to `redial_last`,
+with jitter. Only a link that outlasts the pause resets it, so a peer that accepts and hangs up is not dialled in a
+tight loop. The limits' times are in nanoseconds.
+
+One attempt goes through `_dial` (DNS, and waiting for a slot), `_connect` (timeout and hello) and `_open` (TCP, TLS).
 """
 
 import asyncio
@@ -55,14 +62,18 @@ class Dialer:
         self._names = NameLookups()
         self._dial_slots = asyncio.Semaphore(DIALS_AT_ONCE)
         self._tasks: dict[bytes, asyncio.Task[None]] = {}
-        # Addresses of each peer: the configured ones, and the latest that other peers reported.
+        # Each peer's addresses; the learned ones newest first. These, `_tasks` and `wanted` have the same keys. A task
+        # works on a copy of the addresses, so every change restarts it.
         self._configured: dict[bytes, tuple[PeerAddress, ...]] = {}
         self._learned: dict[bytes, list[PeerAddress]] = {}
         # Node id -> the peer's first configured address.
         self.wanted: dict[bytes, PeerAddress] = {}
 
     def want(self, address: PeerAddress, *others: PeerAddress) -> None:
-        """Keep dialling this peer's addresses until `unwant`. A new peer beyond the limit `wanted_max` is ignored."""
+        """Keep dialling these addresses, all of one peer, until `unwant`.
+
+        A changed list replaces all its addresses, also the learned ones. A new peer beyond `wanted_max` is ignored.
+        """
         addresses = tuple(dict.fromkeys((address, *others)))
         if self._configured.get(address.node_id) == addresses:
             return
@@ -74,7 +85,7 @@ class Dialer:
         self._start_task(address.node_id)
 
     def suggest(self, address: PeerAddress) -> None:
-        """Add a learned address of a peer, and dial the peer if it was not wanted yet."""
+        """Add a learned address and try it next. An unwanted peer becomes wanted, with it as the configured address."""
         peer = address.node_id
         if peer not in self.wanted:
             self.want(address)
@@ -89,7 +100,7 @@ class Dialer:
         self._tasks[peer] = asyncio.get_running_loop().create_task(self._keep_linked(peer, addresses, first))
 
     def unwant(self, peer: bytes) -> None:
-        """Stop dialling."""
+        """Stop dialling the peer and forget its addresses. An established link stays open."""
         self.wanted.pop(peer, None)
         self._configured.pop(peer, None)
         self._learned.pop(peer, None)
@@ -103,7 +114,11 @@ class Dialer:
             self.unwant(peer)
 
     async def _keep_linked(self, peer: bytes, addrs: tuple[PeerAddress, ...], step: int) -> None:
-        """Keep the peer linked until cancelled. `step` selects the address, cyclically, and grows at each failure."""
+        """Keep the peer linked until cancelled.
+
+        `step` grows by one at each failure and is never reset, so an address that has worked is tried first again.
+        Divided by the number of addresses, it gives the failed rounds; the remainder selects the address.
+        """
         loop = asyncio.get_running_loop()
         backoff_min_s, backoff_max_s = self._limits.redial_first / SECOND, self._limits.redial_last / SECOND
         backoff_s = backoff_min_s
@@ -120,6 +135,7 @@ class Dialer:
             elif (ban_s := self._banned_for(peer)) > 0:
                 await asyncio.sleep(ban_s)
                 continue
+            # On success, the next pass waits for the link to close. A link that is already gone counts as a failure.
             elif await self._dial(addrs[step % len(addrs)], step // len(addrs)) and self._link_to(peer) is not None:
                 continue
             else:
@@ -139,8 +155,9 @@ class Dialer:
             # Aborting an unconnected link reports the reason to the transport.
             self._make_link(address).abort(f"dial-gaierror: {error}")
             return False
-        first = failures % len(hosts)  # another IP address each time: one may hang
+        first = failures % len(hosts)  # start at another of the name's IP addresses each round: one may hang
         async with self._dial_slot():
+            # The peer may have dialled us while we waited.
             is_linked = self._link_to(address.node_id) is not None
             return is_linked or await self._connect(address, hosts[first:] + hosts[:first])
 
@@ -195,6 +212,7 @@ class Dialer:
         except (OSError, ssl.SSLError, UnicodeError) as error:
             link.abort(_reason_of(error, address))
         finally:
+            # Neither greeted nor aborted above, as when this task is cancelled: leave no half-open connection.
             if link.hello is None and not link.closed.done():
                 link.abort("dial-cancelled")
         return False

@@ -1,15 +1,21 @@
 """Fork choice for proof of work: most cumulative work, or heaviest subtree.
 
-`heaviest` is Nakamoto 2008, section 4, with work in place of length. `ghost` descends from the root into the child
-whose subtree has the most work (Sompolinsky and Zohar, "Secure high-rate transaction processing in Bitcoin", FC 2015,
-section 3). Ties keep the branch seen first.
+Miners build competing branches, and each node must pick the tip to follow, its *head*. The consensus engine passes each
+validated header to `BlockTree.add` and then reads `BlockTree.head`. Under both rules, a tie keeps the current head:
 
-The tree is a window on the chain's block tree, with totals relative to its first head; ancestors are loaded on demand.
-Deviation: `ghost` compares forks deeper than `WINDOW` as `heaviest` does. Sync does not download blocks off a peer's
-best chain, so after a long partition each half would otherwise count only its own side blocks and never switch.
+- `heaviest` (`ghost=False`) takes the branch with the most work (Nakamoto 2008, section 4).
+- `ghost` enters, at each fork, the child whose whole subtree has the most work (Sompolinsky and Zohar, "Secure
+  high-rate transaction processing in Bitcoin", FC 2015, section 3).
 
-The engine adds each validated header and then reads `BlockTree.head`. *Below* means at a lower height. NAK-n are rules
-of spec/nakamoto.md.
+For example, let A and B be siblings, and all blocks have equal work. A has a child and a grandchild; B has three
+children. `heaviest` follows A (3 blocks against 2), and `ghost` follows B (4 against 3).
+
+Only recent blocks are in memory: the *root* and its descendants. `_prune` raises the root as the chain grows. If a new
+block forks below it (at a lower height), `_deepen` lowers it again from the stored headers, but never past the *final*
+block, which cannot be reverted. That does not restore the other side branches. NAK-n are rules of spec/nakamoto.md.
+
+Deviation: `ghost` compares forks deeper than `WINDOW` as `heaviest` does. A node that catches up downloads only a
+peer's best chain, so after a long partition each half would otherwise count only its own side blocks and never switch.
 """
 
 from collections.abc import Callable, Hashable
@@ -28,8 +34,11 @@ CHECKSUM_BYTES = 16
 class Entry(Linked):
     """A block in the tree. The base class only keeps `deepcopy` from overflowing the stack on long chains.
 
-    `weight` is the block's own work, `total` the cumulative work of its branch, and `subtree` the work of the block and
-    all its descendants (maintained only under `ghost`). `checksum_term` is its summand in the tree's checksum.
+    - `weight`: the block's own work.
+    - `total`: the work of its branch up to it, less that of the tree's initial head; so it can be negative.
+    - `subtree`: the work of the block and all its descendants, maintained only under `ghost`.
+    - `parent`: None for the root. `children`: in the order of attachment, which breaks ties.
+    - `checksum_term`: its summand in the tree's checksum.
     """
 
     __slots__ = ("checksum_term", "children", "hash", "number", "parent", "subtree", "total", "weight")
@@ -58,7 +67,11 @@ class BlockTree:
         lowest: Callable[[], int],
         window: int = WINDOW,
     ) -> None:
-        """Start at `head`. `lookup` finds checked headers; `lowest` returns the final block's number."""
+        """Start with `head` as the only block.
+
+        `weight` returns a block's own work, `lookup` a validated header by its hash (or None), and `lowest` the current
+        number of the final block.
+        """
         self._ghost = ghost
         self._weight = weight
         self._lookup = lookup
@@ -68,13 +81,14 @@ class BlockTree:
         self._entries = {head.hash: self._root}
         # Whether the head has moved since the last `_prune`.
         self._head_moved = False
-        # Whether a branch far below the head has grown since the head moved.
+        # Whether a block more than a window below the head was added since `_prune` last saw the head move.
         self._deep_fork_grew = False
         # Sum of the checksum terms of all entries. Two trees with the same sum hold the same blocks.
         self._checksum = self._root.checksum_term
-        # Hash of the preferred block.
+        # Hash of the preferred block, whose entry is `_head`.
         self.head = head.hash
-        # Hash of another branch's last block if that branch has as much work as the head's.
+        # The latest block whose `total` ties with the head's; None again when the head moves. It makes an idle miner
+        # mine a block that breaks the tie (NAK-53).
         self.rival: bytes | None = None
 
     def __contains__(self, block_hash: bytes) -> bool:
@@ -101,7 +115,7 @@ class BlockTree:
         """Add a checked block with a checked parent and return whether the head moved. Ignores forks below finality."""
         if header.hash in self._entries:
             return False
-        self._prune()
+        self._prune()  # acts on earlier moves of the head, so the head that this call replaces stays in the tree
         parent = self._entries.get(header.parent_hash) or self._load_entry(header.parent_hash)
         # If the block is an ancestor of the old root, loading its parent has loaded the block as well.
         if parent is None or header.hash in self._entries:
@@ -119,7 +133,7 @@ class BlockTree:
         return True
 
     def fork_depth(self, old_head: bytes) -> int:
-        """Return how many blocks of `old_head`'s branch the current head abandons; 0 if it extends it."""
+        """Return how many blocks of `old_head`'s branch the current head abandons; 0 if it is extended or unknown."""
         old, new = self._entries.get(old_head), self._head
         depth = 0
         if new.parent is old:
@@ -168,8 +182,8 @@ class BlockTree:
             head_side = _parent(head_side)
         while head_side.parent is not new_side.parent:
             head_side, new_side = _parent(head_side), _parent(new_side)
-        # `head_side` and `new_side` are now siblings. If their fork is deeper than the window, side blocks do not
-        # count.
+        # `head_side` and `new_side` are now siblings. If their parent is more than a window below the higher of the two
+        # tips, compare the branches alone (the module's deviation); otherwise the whole subtrees.
         best = self._heaviest_leaf(new_side)
         if _parent(head_side).number + self._window < max(self._head.number, best.number):
             is_heavier = best.total > self._head.total
@@ -201,14 +215,14 @@ class BlockTree:
         return entry
 
     def _load_entry(self, block_hash: bytes) -> Entry | None:
-        """Return a block's entry, loading its branch from the chain if it is below the window (NAK-5)."""
+        """Return a block's entry, loading its branch (NAK-5); None if that is unknown or forks below finality."""
         missing: list[Header] = []
         cursor = block_hash
         while (entry := self._entries.get(cursor)) is None:
             header = self._lookup(cursor)
             if header is None:
                 return None
-            # The branch forks below the root, so extend the tree downwards until the two meet.
+            # The branch forks below the root, so lower the root by one block and try the same hash again.
             if header.number <= self._root.number:
                 if not self._deepen():
                     return None
@@ -241,7 +255,7 @@ class BlockTree:
         It shrinks only after the head has moved, and not while a branch below the window grows. That branch would have
         to be loaded again for each new head, which may take longer than a block interval.
         """
-        lowest, root = self._lowest(), self._root
+        lowest, root = self._lowest(), self._root  # `lowest` becomes the new root's number
         if self._head_moved:
             if self._head.number - root.number > 2 * self._window and not self._deep_fork_grew:
                 lowest = max(lowest, self._head.number - self._window)

@@ -1,8 +1,15 @@
 """Term records, approvals and borders, with their encodings (TERM-1 to TERM-4).
 
-A *term* is the period of one validator set, which its *record* describes. A validator's voting weight is its number of
-*seats*. To change the set, validators sign *approvals* of the next record; the current term then ends with a block that
-names it, the *border*. A *reset* is a border that operators impose. TERM-n are rules of spec/terms.md.
+A running network changes its validators by agreeing on the block at which the new set takes over. A *term* is the
+period of one set, and a validator's voting weight is its number of *seats*. A change has three steps:
+
+1. Someone proposes a `TermRecord`, which describes the next term.
+2. A quorum of the old seats, a quorum of the new ones and every newcomer each sign an `Approval` of it.
+3. The old set finalises a last block, the `Border`, whose header has the record's hash in `mix_hash`.
+
+Operators can also impose a border without that agreement: a *reset*. This module checks only the form of the data; its
+callers verify signatures and quorums. In the decoders, `decode_list(data, n)` and `expect(items, n)` demand n items,
+and `as_bytes(item, n)` n bytes. TERM-n are rules of spec/terms.md.
 """
 
 import json
@@ -23,7 +30,8 @@ from raclette.protocols.wire import expect, u64
 
 # A record's `rules` is the version number of the consensus rules; genesis has 1. This is the highest known here.
 RULES_KNOWN = 1
-# TERM-3: the values of a header's `nonce` that mark a term's last block, and the empty blocks above it.
+# TERM-3: the values of a header's `nonce` that mark a border and a *filler*. That is an empty block above a border,
+# which some protocols need to finalise the border. A filler itself never becomes final.
 BORDER, FILLER = b"\0\0border", b"\0\0filler"
 # Seconds for which an approval counts, unless its signer chooses otherwise.
 LIFETIME_S = 7 * 86_400
@@ -67,9 +75,11 @@ def _check_settings(settings: bytes) -> None:
 class TermRecord:
     """TERM-1: the validators, weights, parameters and rules of term `number`. Raises ConfigError if malformed.
 
-    `previous` is the id of the term before. A term's *id* (`history.Term.id`) is a hash of its signing domain, its
-    first block's parent and, after term 0, its record, so it names one term of one chain. `settings` is the result of
-    `encode_parameters`.
+    - `previous`: the id of the term before (`history.Term.id`), or zeros in term 0. Unlike a record's `hash`, that id
+      also covers the chain and the block at which the term began, so approvals cannot be replayed elsewhere.
+    - `validators` and `weights`: the node ids (public keys), and their seats in the same order.
+    - `settings`: the consensus protocol's other parameters, from `encode_parameters`. Only that one spelling is valid.
+    - `rules`: the version of the consensus rules. One above `RULES_KNOWN` is still well-formed.
     """
 
     number: int
@@ -111,9 +121,10 @@ class TermRecord:
 
     @cached_property
     def codes(self) -> tuple[Code, ...]:
-        """The codes of the parameter `renewal`, which later records repeat until the next renewal.
+        """The renewal codes in the parameter `renewal`, which later records repeat until the next renewal.
 
-        Each lets a node that has lost its stored votes sign again (see renewals.py).
+        A validator that has lost its stored votes stops signing, since it could contradict them. It resumes once an
+        adopted record has the code that identifies its new database (see renewals.py).
         """
         return codes_in(str(json.loads(self.settings).get("renewal", "")))
 
@@ -160,7 +171,7 @@ class Approval(NamedTuple):
         return not self.expires
 
     def claim(self, record: TermRecord) -> Claim:
-        """Return the signature to verify."""
+        """Return the signer, the signed digest and the signature, for the caller to verify."""
         digest = digest_of("raclette/terms/approval", record.hash, self.issued, self.expires)
         return Claim(self.signer, digest, self.signature)
 
@@ -169,14 +180,14 @@ class Approval(NamedTuple):
 class Approvals:
     """A record with approvals of distinct signers: a consensus message, and what a client submits."""
 
-    kind: ClassVar[str] = "approvals"
+    kind: ClassVar[str] = "approvals"  # with `claims`, the interface of a consensus message
 
     record: TermRecord
     signed: tuple[Approval, ...]
 
     @property
     def signers(self) -> frozenset[bytes]:
-        """The node ids that have approved."""
+        """The node ids that have signed, even if their approval has expired or is a withdrawal."""
         return frozenset(approval.signer for approval in self.signed)
 
     def claims(self) -> tuple[Claim, ...]:
@@ -184,7 +195,7 @@ class Approvals:
         return tuple(approval.claim(self.record) for approval in self.signed)
 
     def unexpired(self, now_s: int) -> "Approvals":
-        """Return the approvals that still count at this time (TERM-12)."""
+        """Return the approvals unexpired at `now_s` (TERM-12), perhaps none. Withdrawals are dropped too."""
         return Approvals(self.record, tuple(approval for approval in self.signed if now_s < approval.expires))
 
     def encode(self) -> bytes:
@@ -223,7 +234,10 @@ def withdraw(record: TermRecord, signer: Signer, now_s: int) -> Approvals:
 
 
 class Border(NamedTuple):
-    """TERM-4: a term's last block, the next term's record, and the block's certificate, which is empty for a reset."""
+    """TERM-4: all that a verifier needs to follow a change: a term's last header, and the next term's record.
+
+    `certificate`, opaque here, holds the approvals and the old set's proof that the block is final.
+    """
 
     header: Header
     record: TermRecord

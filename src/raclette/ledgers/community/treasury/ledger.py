@@ -1,10 +1,18 @@
 """The `community` ledger with a *treasury*: its own currency, a list of members, invitations and recovery.
 
-Genesis fixes the total supply, the *ceiling*. The *reserve* is the account with the money that is not in circulation.
-An *action* is a transaction with a command for the reserve (`actions`); `rules` checks it and `effects` applies it. A
-*recovery* moves an account to a new key, unless the old key refuses in time. TRE-n are rules of spec/treasury.md.
+A ledger is the application that executes a chain's transactions. In this one, only members can be paid. Genesis fixes
+the money supply (the *ceiling*), and the *reserve* account holds the part not yet issued. An *action* is a command in
+the data of a transaction to the reserve:
 
-The treasury is a subclass instead of an embedded ledger (`Part`), since parts see no balances.
+- `Issue` moves money from the reserve to a treasurer.
+- `Invite` registers single-use keys, each of which can send one `Join` to admit a member.
+- `Recover` proposes to move an account to a new key. The old key may `Refuse`, and an administrator may `Cancel`.
+  Otherwise the new key sends `Claim` after a waiting time.
+
+`action_of(transaction.detail)` parses the action from the decoded fields; it returns None for other transactions.
+An action's form is checked in `decode`. `_check_rules` decides on the parent block's state whether a block may include
+it. `_execute_action` checks again, since earlier transactions of the block may have invalidated it.
+TRE-n are rules of spec/treasury.md.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -42,7 +50,11 @@ from raclette.primitives.rlp import int_to_bytes
 
 
 class TreasuryCommunity(Community):
-    """A community with its own currency. Implements `chain.ledger.Ledger`."""
+    """A community with its own currency. Implements `chain.ledger.Ledger`.
+
+    `Community` supplies payments, `supply`, a daily gas limit per sender, and `permission_rules` (who may send, issue
+    or administer). It embeds other ledgers, such as elections; the treasury cannot be one, since they see no balances.
+    """
 
     # The queries that `Community` does not forward to its embedded ledgers.
     host_queries = (*Community.host_queries, *queries.QUERIES)
@@ -64,7 +76,7 @@ class TreasuryCommunity(Community):
         super().__init__(chain_id, base_fee=base_fee, gas_limit=gas_limit, parameters=remaining)
         if self.permission_rules is None or not {SEND, ISSUE} <= set(self.permission_rules.names):
             raise ConfigError(f"{PATH} needs the keys admin, send and issue in config.ledger.permissions")
-        self._permissions = self.permission_rules
+        self._permissions = self.permission_rules  # the same object, typed without None
         self._rules = Rules(self.settings, self._permissions)
 
     def _read_permissions(self, parameters: Mapping[str, Any]) -> Permissions | None:
@@ -79,7 +91,6 @@ class TreasuryCommunity(Community):
             treasury=True,
             is_invited=self._is_invited,
             check_first=self._check_rules,
-            # `detail` holds the transaction's decoded fields.
             is_own_change=lambda transaction: action_of(transaction.detail) is not None,  # TRE-19
         )
 
@@ -89,11 +100,12 @@ class TreasuryCommunity(Community):
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         """Build the initial state. The reserve is neither a member nor a voter (TRE-2). Raises ConfigError."""
-        # Address -> its spelling in `alloc`, the accounts of genesis.
+        # `alloc` lists the initial accounts under hex strings. Map each address, as bytes, to its string.
         alloc_keys = dict(zip(owners_of(alloc), alloc, strict=True))
         reserve = _read_reserve_balance(alloc, alloc_keys.pop(RESERVE, None))
         member_alloc = {key: alloc[key] for key in alloc_keys.values()}
         state = DictState(super().genesis(member_alloc))
+        # The base class did not see the reserve, so add it here. None stores no record.
         state.set(RESERVE, encode_account(nonce=0, balance=reserve) if reserve else None)
         # The first members are the accounts of `alloc`, and all others to which genesis gives a permission.
         founders = set(alloc_keys)
@@ -127,7 +139,7 @@ class TreasuryCommunity(Community):
         return transaction
 
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
-        """Yield the involved (`MET`) accounts for the address index, with those that an action admits or recovers."""
+        """Yield the accounts whose history lists this transaction. `MET` means involved, but not as the sender."""
         yield from super().mentions(transaction, receipt)
         action = action_of(transaction.detail) if receipt.succeeded else None
         match action:
@@ -144,7 +156,7 @@ class TreasuryCommunity(Community):
         """Return whether the transaction is allowed even if its sender lacks the permission `send`.
 
         `Join` comes from an invitation's key, `Claim` from a recovery's new key, and `Refuse` from its old key, which
-        may be suspended. `Rules.check` has already verified those senders.
+        may have had `send` revoked. `Rules.check` has already verified those senders.
         """
         action = action_of(transaction.detail)
         return super()._is_invited(transaction, state) if action is None else isinstance(action, Join | Refuse | Claim)
@@ -155,7 +167,10 @@ class TreasuryCommunity(Community):
             super().check_at(transaction, state, timestamp)
 
     def check_submission(self, transaction: Transaction, state: StateReader, timestamp: int) -> None:
-        """Raise Refused for an expired invitation or an early claim, which would fail in a block (TRE-18)."""
+        """Raise Refused for an expired invitation or an early claim, which would fail in a block (TRE-18).
+
+        The mempool applies this only to the node's own clients. From a peer, such an action is accepted.
+        """
         if (action := action_of(transaction.detail)) is not None:
             check_time(transaction.sender, action, state, timestamp)
 
@@ -163,6 +178,7 @@ class TreasuryCommunity(Community):
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
         """Execute the block's payments and changes of permissions, and then its actions in order (TRE-9)."""
+        # To the base class, an action is a payment of 0: it uses the nonce and gets a receipt, which is amended below.
         result = super().execute(context, transactions, state, strict=strict)
         # An account that gets a permission joins the list of members. `change_data` is None for other transactions.
         for transaction, receipt in zip(result.included, result.receipts, strict=True):
@@ -183,10 +199,11 @@ class TreasuryCommunity(Community):
             self._rules.check_action(sender, action, state)
             check_time(sender, action, state, now)
         except Refused:
-            return receipt._replace(succeeded=False)
+            return receipt._replace(succeeded=False)  # the block stays valid, and the nonce used
+        # Only `Recover` uses this time. If recovery is off (None), the check above has refused that action.
         recovery_claimable_at = now + (self.settings.recovery_seconds or 0)
         transfers = effects.apply(sender, action, state, recovery_claimable_at)
-        return receipt._replace(moves=transfers)
+        return receipt._replace(moves=transfers)  # the payments that the action caused
 
     def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
         """Answer a query of the treasury or of `Community`. Raises Misuse."""

@@ -1,8 +1,12 @@
 """Call frame of the EVM interpreter in plain Python: a call's inputs and machine state (Yellow Paper, 9.3 and 9.4.1).
 
-An *operation* is the function that implements an opcode, by changing its frame and stack. It returns None to continue,
-a `CallResult` to finish the call, or a nested `Call`. `execution` runs that call and then resumes the frame. The
-*world* is the journalled state of accounts and storage that all frames share.
+Each running contract call has a `Frame`. `Frame.run` looks up each opcode's `Step`, checks the stack's size, charges
+the fixed gas and calls the *operation*, the function that implements the opcode. That charges any further gas itself,
+through the frame's helpers. It returns None to continue, a `CallResult` to finish the call, or a nested `Call`.
+
+Frames never call each other, so deep calls need no recursion in Python. The module `execution` runs a nested call in a
+new frame, and then calls `resume` and `run` on the waiting one. It also transfers a call's value, and reverts a failed
+call's writes to the *world*, the journalled accounts and storage that all frames share.
 """
 
 from collections.abc import Callable, Mapping
@@ -28,11 +32,11 @@ class Halt(RacletteError):
 
 
 class Call(NamedTuple):
-    """Inputs of a frame. `kind` is the opcode's name.
+    """Inputs of a frame. `kind` is the opcode's name, such as "CALL" or "CREATE2".
 
-    The code of `code_address` runs on the storage and balance of `address`. `value` is what the callee sees; it is
-    transferred only if `paid`. The first `output_size` bytes of output go to `output_at` in the caller's memory.
-    `obstacle` is the reason if the call cannot start.
+    `code`, loaded for `code_address`, runs on the storage and balance of `address`. The two addresses differ for
+    DELEGATECALL and CALLCODE. In a creation, both are the new contract's, and `code` is its constructor (init code).
+    The first `output_size` bytes of output go to `output_at` in the caller's memory.
     """
 
     kind: str
@@ -43,12 +47,12 @@ class Call(NamedTuple):
     data: bytes
     value: int
     gas: int
-    depth: int = 0
-    paid: bool = True
+    depth: int = 0  # 0 for the transaction's own call
+    paid: bool = True  # whether `value` (wei) is transferred; DELEGATECALL only shows it to the callee
     static: bool = False  # state changes are forbidden (STATICCALL)
     output_at: int = 0
     output_size: int = 0
-    obstacle: str | None = None
+    obstacle: str | None = None  # if set, no code runs, and the call fails with this error (such as "address-taken")
 
     @property
     def creates(self) -> bool:
@@ -57,7 +61,7 @@ class Call(NamedTuple):
 
 
 class CallResult(NamedTuple):
-    """Result of a call: `error` is None on success, and `gas` is what remains."""
+    """Result of a call: `error` is None on success, and `gas` is what remains. REVERT fails but keeps its gas."""
 
     error: str | None
     gas: int
@@ -65,6 +69,7 @@ class CallResult(NamedTuple):
 
 
 Outcome: TypeAlias = Call | CallResult | None
+# The list is the frame's own `stack`: 256-bit words, with the top last.
 Operation: TypeAlias = "Callable[[Frame, list[int]], Outcome]"
 
 
@@ -74,20 +79,20 @@ class Step(NamedTuple):
     operation: Operation
     gas: int
     least: int
-    most: int
+    most: int  # the stack's limit, less the number of items by which the opcode grows it
 
 
 @dataclass(slots=True)
 class TransactionContext:
-    """Context shared by all frames of a transaction. `steps` is indexed by opcode."""
+    """Context shared by all frames of a transaction. `steps` is indexed by opcode; undefined ones halt."""
 
     fork: Fork
     prices: Prices  # the gas prices and limits of this hard fork
     environment: Environment  # the block's values that contracts can read
     world: World
     steps: tuple[Step, ...]
-    precompiles: Mapping[bytes, Precompile]
-    block_hash: Callable[[int], bytes]
+    precompiles: Mapping[bytes, Precompile]  # the built-in contracts, by address
+    block_hash: Callable[[int], bytes]  # by block number, for BLOCKHASH
     origin: bytes  # the transaction's sender
     gas_price: int
     blobs: tuple[bytes, ...]  # versioned hashes (EIP-4844)
@@ -124,7 +129,7 @@ class Frame:
                 self.gas -= gas
                 if self.gas < 0:
                     raise Halt("out-of-gas")
-                self.pc += 1
+                self.pc += 1  # so an operation sees the position after its opcode
                 outcome = operation(self, stack)
         except Halt as halt:
             return CallResult(error=halt.reason, gas=0, output=b"")
@@ -141,10 +146,11 @@ class Frame:
         else:
             self.returned = ending.output
             self.stack.append(int(succeeded))
+            # The calling opcode has already expanded the memory for this range, and paid for it.
             self.memory.put(call.output_at, ending.output[: call.output_size])
 
     def pop(self, count: int) -> list[int]:
-        """Pop `count` items, top first."""
+        """Pop `count` items, top first. `count` must be positive: 0 would clear the stack."""
         items = self.stack[: -count - 1 : -1]
         del self.stack[-count:]
         return items
@@ -156,7 +162,7 @@ class Frame:
             raise Halt("out-of-gas")
 
     def expand_memory(self, offset: int, size: int) -> None:
-        """Expand the memory to cover `size` bytes at `offset`, and charge for it."""
+        """Expand the memory to cover `size` bytes at `offset`, and charge for it. A size of 0 is free anywhere."""
         if size and offset + size > len(self.memory):
             self.charge(self.memory.price(offset + size))
             self.memory.grow(offset + size)
@@ -168,13 +174,14 @@ class Frame:
 
     def copy(self, data: bytes, target: int, offset: int, size: int) -> None:
         """Copy `size` bytes of `data` from `offset` to `target` in memory, padding with zeros."""
-        self.charge(GAS_COPY_WORD * words(size))
+        self.charge(GAS_COPY_WORD * words(size))  # per 32 bytes, rounded up
         self.expand_memory(target, size)
         if size:
             self.memory.put(target, data[offset : offset + size].ljust(size, b"\0"))
 
     def warm(self, key: bytes | tuple[bytes, int]) -> bool:
         """Mark an address or (address, slot) as accessed; return whether it was cold, which costs more (EIP-2929)."""
+        # A key is cold until the transaction first accesses it. Before the Berlin fork, that costs nothing extra.
         if self.context.fork < Fork.BERLIN or self.world.warm[key]:
             return False
         self.world.put(self.world.warm, key, True)  # journalled, so a revert makes the key cold again

@@ -1,8 +1,18 @@
 """The key ceremony of the Belenios voting protocol: distributed generation of an election's key by its trustees.
 
-Any `threshold` trustees can later decrypt. Trustees and rounds are numbered from 1. Each trustee derives a signing key
-and a channel key, which decrypts messages to it, from its secret `seed`. Messages are JSON texts, named as in the
-Belenios specification (see also spec/belenios.md). G is the group's generator.
+Ballots are encrypted to one public key. Its secret is split among the trustees, so that it takes `threshold` of them to
+decrypt. In each round, every trustee runs `make_message` in private. Nodes verify the text with `check_contribution`
+and add it to the public `Ceremony`. After the last round, anyone can compute `election_key`.
+
+Trustees and rounds are numbered from 1. A trustee keeps only its secret `seed`, from which it derives:
+
+- a *signing key*, whose public half its certificate calls "verification";
+- a *channel key*, which opens what is encrypted for this trustee; its public half is called "encryption";
+- its `decryption_key`, its part of the election's secret, using the shares below; see `verification_keys` for the
+  public halves.
+
+Secret keys are integers modulo `ORDER`. Public keys are curve points, as bytes, and G is the generator. Messages are
+JSON texts (`Any` once parsed), with the field names and hash prefixes of the Belenios specification (spec/belenios.md).
 
 If all trustees are needed, each is a "Single" trustee and sends one `trustee_public_key`: a key with a proof of
 knowledge ("pok") of its secret. Otherwise they run the "Pedersen" protocol, in three rounds:
@@ -15,6 +25,8 @@ knowledge ("pok") of its secret. Otherwise they run the "Pedersen" protocol, in 
 From `group`: `base_times(x)` is x * G, `times(x, P)` is x * P, and `total` adds points. `text_of` and `point_of`
 convert a point to and from hex, `compact` serialises JSON, and `invalid` builds a Refused. From `proofs`:
 `proof_json` and `proof_of` convert a proof or signature to and from JSON, and `check_message` verifies a signature.
+`check_point` returns its point, unless that is outside the group or the identity. Every `check_*` raises Refused; the
+imported ones take a name for the error text as their last argument. `entropy(n)` returns n random bytes.
 """
 
 import re
@@ -54,6 +66,7 @@ from raclette.ledgers.poll.belenios.proofs import (
 )
 from raclette.primitives.errors import Refused
 
+# The exact form of a result of `send`. `data` has 16 (AES-GCM's tag alone) to 2,048 bytes.
 _ENCRYPTED = re.compile(
     r'\{"algorithm":"AES-GCM","alpha":"[0-9a-f]{64}","beta":"[0-9a-f]{64}","data":"[0-9a-f]{32,4096}"\}'
 )
@@ -92,7 +105,7 @@ class Ceremony(NamedTuple):
 
 
 def rounds_of(threshold: int, size: int) -> int:
-    """Return the number of rounds."""
+    """Return the number of rounds for `size` trustees: three for "Pedersen", one for "Single"."""
     return 3 if threshold < size else 1
 
 
@@ -130,7 +143,8 @@ def _cipher(shared: bytes, alpha: bytes) -> tuple[AESGCM, bytes]:
 def send(seed: str, recipient: bytes, content: dict[str, Any], entropy: Entropy) -> str:
     """Return `content`, signed and encrypted for the public channel key `recipient`. Nothing is transmitted.
 
-    The AES key derives from a random point, whose ElGamal encryption is (alpha, beta).
+    The AES key derives from the random point `shared`, whose ElGamal encryption is (alpha, beta). The recipient
+    recovers it as beta - channel key * alpha.
     """
     signed = _sign(compact({"recipient": text_of(recipient), "message": compact(content)}), seed, entropy)
     secret, shared = random_scalar(entropy), base_times(random_scalar(entropy))
@@ -212,7 +226,7 @@ def trustee_with(ceremony: Ceremony, seed: str) -> int | None:
 def decryption_key(ceremony: Ceremony, trustee: int, seed: str) -> int:
     """Return a trustee's share of the election's key, after round 2. Raises Refused, naming a dealer that lied."""
     if not ceremony.is_shared:
-        return _signing_key(seed)
+        return _signing_key(seed)  # a "Single" trustee has this one key only
     key = 0
     for dealer, polynomial in enumerate(ceremony.parsed(2), 1):
         sender = _public_signing_key(ceremony, dealer)
@@ -233,7 +247,7 @@ def make_message(ceremony: Ceremony, trustee: int, seed: str, entropy: Entropy) 
     signing_key, own_key = _signing_key(seed), base_times(_channel_key(seed))
     if ceremony.is_shared and ceremony.round == 1:
         return compact(_sign(_certificate_text(ceremony, trustee, base_times(signing_key), own_key), seed, entropy))
-    if ceremony.round == 2:
+    if ceremony.round == 2:  # only "Pedersen" has this round
         coefficients = [random_scalar(entropy) for _ in range(ceremony.threshold)]
         shares = []
         for recipient, certificate in enumerate(ceremony.messages[0], 1):
@@ -266,12 +280,14 @@ def _check_encrypted(text: str) -> str:
 
 
 def _check_single(ceremony: Ceremony, trustee: int, parsed: Any) -> Any:
+    """Check a key's proof of knowledge; return the rebuilt message. The unused parameters match `_CHECKS`."""
     key, proof = check_point(point_of(parsed["public_key"]), "the trustee's key"), proof_of(parsed["pok"])
     check_knowledge(_knowledge_prefix(key), key, proof, "the proof of the trustee's key")
     return _key_json(key, proof)
 
 
 def _check_certificate(ceremony: Ceremony, trustee: int, parsed: Any) -> Any:
+    """Check round 1: the signature must cover the keys, this ceremony's size and threshold, and the trustee's index."""
     keys = orjson.loads(parsed["message"])
     verification, encryption = (
         check_point(point_of(keys[role]), f"the {role} key") for role in ("verification", "encryption")
@@ -282,6 +298,7 @@ def _check_certificate(ceremony: Ceremony, trustee: int, parsed: Any) -> Any:
 
 
 def _check_polynomial(ceremony: Ceremony, trustee: int, parsed: Any) -> Any:
+    """Check round 2's counts, points and signatures. Only its recipient can check a share, in `decryption_key`."""
     coefficients, shares = _coefficients(parsed), parsed["secrets"]
     if (len(coefficients), len(shares)) != (ceremony.threshold, ceremony.size):
         accepted = f"{ceremony.threshold} and {ceremony.size}"
@@ -300,10 +317,11 @@ def _check_polynomial(ceremony: Ceremony, trustee: int, parsed: Any) -> Any:
 
 
 def _check_output(ceremony: Ceremony, trustee: int, parsed: Any) -> Any:
+    """Check round 3: the trustee knows the secret of its key, has signed the key, and the commitments imply it."""
     public = parsed["public_key"]
     _check_single(ceremony, trustee, public)
     key, signature = point_of(public["public_key"]), proof_of(public["signature"])
-    # The trustee's share must lie on the sum of all dealers' polynomials.
+    # The trustee's share must lie on the sum of all dealers' polynomials. Column i has their i-th commitments.
     columns = zip(*map(_coefficients, ceremony.parsed(2)), strict=True)
     if key != _evaluate([total(column) for column in columns], trustee):
         raise invalid(f"the key of trustee {trustee} contradicts the published polynomials")
@@ -346,7 +364,7 @@ def election_key(ceremony: Ceremony) -> bytes:
 
 
 def trustees_text(ceremony: Ceremony) -> str:
-    """Serialise the `trustees` of a complete ceremony."""
+    """Return a complete ceremony's public results as the JSON list that Belenios calls `trustees`."""
     if not ceremony.is_shared:
         return compact([["Single", key] for key in ceremony.parsed(1)])
     parameters = {
