@@ -4,9 +4,12 @@ An engine is a deterministic state machine: the same events give the same effect
 carry the time), socket, thread or float, takes randomness only from its seed or signatures, and iterates in a defined
 order. It queries the block tree synchronously through `ChainView`, which also executes transactions (`build`, `check`).
 
-Terms:
+The *host*, a node or a simulator, passes each event to `Engine.handle` and carries out the effects that it returns. For
+example, a BFT leader gets the event `Pending` (transactions wait), calls `chain.build`, and returns effects that send
+the block. Once a quorum has voted, it returns `Adopt` to make the block the head, and `Finalize` to make it final.
 
-- The *host* drives the engine and carries out its effects: a node, or a simulator of engines alone.
+- A *certificate* proves that a block is final, usually by a quorum's signatures.
+- An *outer* engine runs a *nested* one for each validator set, and marks its blocks through a `Frame` (`nesting`).
 - The *tree* holds the checked blocks from the last final one upwards, on all branches.
 - *Records* are the keys and values that an engine persists. Its *archive* is those that are read only on demand.
 - A `Claim` is a signature to verify: author, digest and signature. A *seal* is a proof of work.
@@ -39,29 +42,26 @@ Lookup: TypeAlias = Callable[[bytes], Header | None]
 
 
 class Draft(NamedTuple):
-    """The engine's choices for a new block; the chain fills in transactions, roots and gas.
+    """The engine's choices for a new block; the chain fills in transactions, roots and gas."""
 
-    `transactions_max` is the protocol's own limit (0: none). If `sample` is not zero, the chain draws that many pending
-    transactions at random with `sample_seed`, and fills the block with the best of them.
-
-    A protocol that orders transactions before it builds a block passes them as `transactions`, and the mempool is not
-    used. The chain skips any that cannot be executed. If they do not all fit, each of their `proposers` gets an equal
-    share of the block.
-
-    `mix_hash` (32 bytes) and `nonce` (8) are for nested engines (`nesting`). Mining overwrites the nonce.
-    """
-
-    # Seconds since 1970.
+    # Four fields of the header. The timestamp is in seconds since 1970, and the beneficiary gets the block's reward.
     timestamp: int
     beneficiary: bytes = ZERO_ADDRESS
     difficulty: int = 1
     extra_data: bytes = b""
+    # The protocol's limit on the block's transactions. With 0, only the chain's limits apply.
     transactions_max: int = 0
+    # The chain chooses among only this many pending transactions, drawn at random with `sample_seed`. 0: among all.
     sample: int = 0
     sample_seed: int = 0
+    # Header fields of 32 and 8 bytes, which carry an outer engine's mark. Mining overwrites the nonce.
     mix_hash: bytes = ZERO_HASH
     nonce: bytes = ZERO_NONCE
+    # Raw transactions that the protocol has already ordered; the chain skips any that cannot be executed. With None,
+    # the chain takes transactions from the mempool instead.
     transactions: tuple[bytes, ...] | None = None
+    # `proposers[i]` is the number of the validator that proposed `transactions[i]`. If not all transactions fit, each
+    # proposer gets an equal share of the block. Empty: all have the same proposer.
     proposers: tuple[int, ...] = ()
 
 
@@ -103,10 +103,10 @@ class ChainView(Protocol):
         """Return the registered nodes and their stakes after a block of the tree, sorted by node id."""
 
     def has_pending(self, parent: Header) -> bool:
-        """Return whether a block on `parent` would contain a transaction, or is due without one."""
+        """Return whether a block on `parent` would contain a transaction, or the node wants an empty block now."""
 
     def waiting(self, without: Container[bytes], of: Callable[[bytes], bool]) -> tuple[bytes, ...]:
-        """Return the best pending transactions whose hashes are not in `without`. They are not executed.
+        """Return the mempool's first choices for a block, except the hashes in `without`. Nothing is executed.
 
         The transactions are raw bytes, at most one block's worth. `of` gets a sender's address and returns whether to
         include that sender's transactions.
@@ -133,7 +133,8 @@ def time_of_day(chain: ChainView, now: int) -> int:
 
     Block timestamps use the wall clock. Durations use event time, which never goes back.
     """
-    # A chain may have `ahead`: the nanoseconds by which event time leads the wall clock.
+    # A node's chain has `ahead`: the nanoseconds by which event time leads the wall clock. `ChainView` does not require
+    # that attribute; without it, the two times are equal.
     return now - getattr(chain, "ahead", 0)
 
 
@@ -152,7 +153,7 @@ class Engine(Protocol):
     """
 
     name: str
-    # True if a received block needs a certificate (BFT); False if its header alone shows its weight.
+    # True if the node imports a peer's block only with a certificate (BFT). False if headers suffice (proof of work).
     needs_certificate: bool
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
@@ -192,33 +193,37 @@ class Engine(Protocol):
 class HealthReport(NamedTuple):
     """An engine's inputs to the node's health checks. No consensus rule depends on them."""
 
-    # The seats that a block needs, and the seats by node id (None: one for each validator).
+    # The number of seats whose votes a block needs, and each validator's seats by node id (None: one seat each).
     quorum: int = 0
     seats: Mapping[bytes, int] | None = None
     # Whether committees are drawn at random, so that a working validator may cast no vote for many blocks.
     draws: bool = False
-    # The number of leaders abandoned for lack of progress, and the height at which that count began (None: at the start
-    # of the term).
+    # The number of leader changes for lack of progress (such as view changes), and the block height at which the engine
+    # last restarted that count. None means that it counts from the start of the term.
     leaders_given_up: int = 0
     counted_from: int | None = None
     # Whether this node has abandoned a leader, and does not vote until the others do so too.
     stands_aside: bool = False
-    # Where mining elects the committee: whether too few blocks are mined, and whether they contradict a final block.
+    # For `hybrid`, whose committees are elected on a second, mined chain: whether that chain grows too slowly to tell
+    # which committee is in charge, and whether that chain contradicts a block that this node has finalised.
     mines_slowly: bool = False
     is_forked: bool = False
-    # Set if the engine expects a block for its own reasons, not because the node asked for one. It is the wall-clock
-    # time (ns) at which that block became due, or 0 if the block is due whatever the clock says.
+    # Since when the engine itself has expected a block, for example by its own idle timer, in ns of the wall clock. 0:
+    # a block is due whatever the clock says. None: a block is due only if the node has asked for one.
     due_since: int | None = None
     # Nanoseconds that the health checks add to their own time limit before they call a due block late. None: no limit.
     patience: int | None = 0
 
 
 class OptionalMembers(NamedTuple):
-    """Attributes and methods that an engine may omit, with the values that hosts then assume."""
+    """Attributes and methods that an engine may omit, with the values that hosts then assume.
 
-    # Describes a message as a vote, so that the host can count votes (`vote_counting.CountsVotes`).
+    An engine does not build this tuple. It defines members of these names, which `optional_members` collects.
+    """
+
+    # Returns the vote in a message, or None, so that the host can count votes (`vote_counting.CountsVotes`).
     ballot: Callable[[Message], VoteInfo | None] | None = None
-    # Returns a block that the engine's messages carry but the chain does not store, for peers that ask for its body.
+    # Finds by hash a block that only the engine holds, not the chain. The node calls it when a peer asks for the body.
     carried: Callable[[bytes], Block | None] | None = None
     # Checks the proof of work of a header whose parent is unknown. Raises InvalidHeader.
     check_orphan: Callable[[Header], None] | None = None
@@ -244,24 +249,24 @@ class OptionalMembers(NamedTuple):
     # Extracts votes and locks from the engine's records and signed messages, so that the node can stop it from
     # contradicting itself. None: the node checks only the blocks that the engine adopts and finalises.
     promise_reader: PromiseReader | None = None
-    # Decides whether a block that conflicts with the local final chain proves a fork (FORK-4). An engine needs it if
-    # its `check_certificate` cannot tell who may sign. It takes the conflicting header, that header's verified
-    # certificate, and a local final block; the header is a sibling of that block or descends from one. It returns
-    # whether the signers were entitled to decide at the height where the two branches part.
+    # `certifies_rival(rival, certificate, ours)` decides whether a peer's block proves a fork (FORK-4). `ours` is a
+    # local final block; `rival` is its sibling, or descends from one; the signatures of `certificate` are verified. It
+    # returns whether those signers were in charge at the height of `ours`, since removed validators prove nothing. An
+    # engine needs this method only if its `check_certificate` cannot tell who may sign.
     certifies_rival: Callable[[Header, bytes, Header], bool] | None = None
     # The stake or seats of each of `validators`, if they differ and the protocol has no terms (FORK-8).
     voting_power: Callable[[], Mapping[bytes, int]] | None = None
-    # Whether the engine needs peers' equally heavy branches, to end a tie on an idle chain.
+    # Whether sync also fetches a branch that is only as heavy as ours, so that the engine can end a tie while idle.
     breaks_ties: bool = False
     # Called about once a second; changes nothing. None: the health checks read the usual keys of `status`.
     health_report: Callable[[], HealthReport] | None = None
-    # Detects that this node has lost records of its votes (TERM-58). It takes a verified message with a block, before
-    # the engine handles it, and this node's id. It returns whether the message has a vote by this node that, according
-    # to the records, was never cast. A block that sync has downloaded is passed as `protocols.certified.Synced`.
+    # `shows_unknown_vote(message, own_id)` returns whether the message has a vote by this node that the engine's
+    # records lack. Records were then lost, and the node might vote twice (TERM-58). The node calls it before `handle`,
+    # for verified messages with a block. A block that sync has downloaded comes as `protocols.certified.Synced`.
     shows_unknown_vote: Callable[[Message, bytes], bool] | None = None
-    # Returns the leaders from which this node expects the next blocks. Among many validators, a node relays
-    # transactions only to some peers. It always includes these leaders, since it would otherwise time out on a leader
-    # that merely lacks its pending transaction (REP-11). None: the node relays everything to all peers.
+    # Returns the node ids of the next leaders. Among many validators, a node relays transactions only to some peers,
+    # but always to these leaders. Otherwise the node would time out on a leader that has merely not heard of the
+    # pending transaction (REP-11). None: the node relays everything to all peers.
     awaited_leaders: Callable[[], tuple[bytes, ...]] | None = None
 
 
@@ -300,7 +305,7 @@ class VerifiesEvidence(Protocol):
 class SealCheck(Protocol):
     """Proof-of-work verifier: real hashing on live nodes, a record of issued nonces in the simulator.
 
-    It is part of an engine's construction, never of consensus data.
+    The host passes it to the engine's factory, so no block or genesis file can select the simulator's verifier.
     """
 
     def holds(self, header: Header, target: int) -> bool:
@@ -325,13 +330,14 @@ class EngineSetup(NamedTuple):
     records: Mapping[bytes, bytes]
     # True if this node should propose, mine or vote; an observer only follows.
     active: bool = True
-    # The engine around this one, if there is one: see `nesting`.
+    # The hook through which an outer engine marks and judges this engine's blocks. The node also uses it, to say when a
+    # block may be empty. `ALONE` is for an engine with nothing around it.
     frame: Frame = ALONE
     # Reads an archived record, whose key begins with `effects.ARCHIVE`. It sees the writes of all earlier events. If
     # this is None, the archived records are in `records` instead. `protocols.records.Archive` handles both cases.
     archive: Callable[[bytes], bytes | None] | None = None
-    # A final block that lies more than this many blocks below the one that was voted for gets no certificate of its
-    # own.
+    # The most headers that the engine puts into a certificate (see DESCENDANTS_MAX). A block that would need more is
+    # finalised without a certificate of its own. Simulations lower the value to reach that case.
     descendants_max: int = DESCENDANTS_MAX
 
 

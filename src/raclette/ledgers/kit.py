@@ -23,8 +23,22 @@ can sign it, as can `raclette ledger send add 5`.
 """
 
 # A *ledger* is the state machine that the chain replicates. Its state is the *book*, a dictionary of JSON values, which
-# actions change and queries read. A *step* is an executed line. One operation such as `2 ** n` is a single line however
-# long it takes, so `probe_sizes` first makes a trial run that charges steps for the size of such results.
+# actions change and queries read. Replicas must agree on whether a method ran too long, so they count *steps* (executed
+# lines) instead of time. `call_user_code` runs a method under a `Steps` counter, and raises TooLarge at its limit:
+#
+#   where the action runs            limit                                    an action beyond the limit is
+#   admission to the mempool         `steps_max`                              refused
+#   building a block                 `steps_max`                              left out
+#   validating a block (`strict`)    4 * `steps_max`, only with `stepLimit`   recorded as failed
+#
+# `stepLimit` is a flag in genesis. Validation is more generous because versions of Python count lines differently.
+#
+# Many actions together could still hold up a node. So once its admissions and own proposals have used `steps_max` in
+# one *turn* (the handling of one event or submission), `StepBudget` lowers the limit for further ones. An action that
+# exceeds only this lowered limit raises Undecided, a subclass of TooLarge, and waits in the mempool.
+#
+# `2 ** n` is one line however long it takes. So if an argument is a large integer, `probe_sizes` first tries the method
+# with instrumented (*watched*) integers, which charge steps for the size of a result before computing it.
 
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -63,7 +77,7 @@ from raclette.primitives.errors import MachineRefuses, Misuse, Refused, StoreDam
 from raclette.primitives.keys import ADDRESS_BYTES, AccountKey, checksum_address
 from raclette.primitives.spelling import accepted_are
 
-# An address without a known private key.
+# The recipient that marks a transaction as an action. Nobody knows a private key for this address.
 ACTIONS = bytes(13) + b"actions"
 # Maximum opening brackets in an action; deep nesting would exhaust the stack of some replicas.
 BRACKETS_MAX = 64
@@ -126,11 +140,11 @@ class OpenBook(Book):
     def keys(self, prefix: str = "") -> list[str]:
         """Return keys like `Book.keys`, but use a `prefix` of several letters.
 
-        With an empty prefix, this raises and the action fails as soon as some account's address starts with the record
-        prefix. That cannot be fixed, since existing blocks record such failures and replicas must reproduce them.
+        With an empty prefix, the action fails as soon as some account's address starts with the byte 0x05. That cannot
+        be fixed, since existing blocks record such failures and replicas must reproduce them.
         """
-        # Unlike `Book.keys`, this does not skip accounts whose addresses begin like a record's state key. Decoding such
-        # an address as text is what raises.
+        # Unlike `Book.keys`, this does not skip addresses that begin with `_RECORD_PREFIX` and `prefix`. Decoding such
+        # an address as text raises. Each letter of `prefix` makes a match less likely.
         return _book_keys(self._state.keys(_RECORD_PREFIX + prefix.encode()))
 
 
@@ -148,7 +162,8 @@ def _book_keys(state_keys: Iterable[bytes]) -> list[str]:
 def _state_key(key: str) -> bytes:
     """Return the key under which the chain's state holds a record.
 
-    Accounts share that state, and are recognised by the length of their keys. A record's key of that length gets a NUL.
+    Accounts share that state, and are recognised by the length of their keys. So a record's key that would have the
+    length of an address is padded with a NUL, which `_book_keys` strips.
     """
     if "\x00" in key:
         raise ValueError("a key must not contain the character NUL")
@@ -159,7 +174,8 @@ def _state_key(key: str) -> bytes:
 class OwnLedger(Accounts):
     """Base of a custom ledger with `do_` methods (actions) and `ask_` methods (queries); `kit` has an example.
 
-    `parameters` lists the keys accepted in `config.ledger`; `self.chosen` holds their values.
+    A subclass lists in `parameters` the keys that it accepts in the genesis file's section `config.ledger`. Its methods
+    find the values in the dictionary `self.chosen`, which lacks the keys that genesis omits.
     """
 
     # The node calls `admit` for its mempool, `execute` for a block, and `query` for a client. The first two run an
@@ -167,9 +183,9 @@ class OwnLedger(Accounts):
     # registry, and `permission_rules`, which is None unless genesis restricts what accounts may do.
 
     parameters: Sequence[str] = ()
-    # Largest absolute value of an integer in an action. A consensus rule, like the methods.
+    # Largest absolute value of an integer in an action. All nodes of a chain must use the same value.
     integer_max: int = 10**DIGITS_MAX
-    # Maximum *steps*, that is, executed lines (`ledgers.steps`), of an action or query; also a consensus rule.
+    # Maximum *steps*, that is, executed lines (`ledgers.steps`), of an action or query; also the same at all nodes.
     steps_max: int = STEPS_MAX
 
     def __init__(
@@ -183,9 +199,7 @@ class OwnLedger(Accounts):
         """Store the parameters. Raises ConfigError for unknown ones or a non-zero base fee."""
         self.chosen = dict(parameters or {})
         check_keys(self.chosen, (*self.parameters, STEP_LIMIT, PERMISSIONS), "config.ledger")
-        # With `stepLimit`, steps are limited in the validation of blocks too, not only in admission and proposals.
         self._validates_steps = read_flag(self.chosen, STEP_LIMIT)
-        # Bounds the steps that this node spends on all admissions and proposals in a *turn*: one event or submission.
         self._step_budget = StepBudget()
         self.chosen.pop(STEP_LIMIT, None)  # `chosen` keeps only the subclass's own parameters
         if PERMISSIONS not in self.parameters:  # else the class has its own parameter of this name
@@ -249,7 +263,7 @@ class OwnLedger(Accounts):
         return action
 
     def on_node_turn(self, now: int) -> None:
-        """Renew the budget of steps for admissions and proposals."""
+        """Renew the budget of steps. The node calls this for each event or submission, with its time in ns."""
         self._step_budget.begin_turn(now)
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
@@ -280,18 +294,18 @@ class OwnLedger(Accounts):
     ) -> Execution:
         """Execute in order and pay the reward. A rejected action is included as failed and uses its nonce.
 
-        A proposer adds no further action once the included ones have used `steps_max` together. Actions that it
-        leaves out do not count, since they stay in the mempool for a while and would use up every proposal's steps.
+        A proposer stops adding actions once the included ones have used `steps_max` together. The steps of an omitted
+        action do not count: it stays in the mempool for a while, and would otherwise crowd out all others each time.
         """
         # There are three cases:
-        # - `strict`: validating an existing block. An action that cannot be included makes the block invalid.
+        # - `strict`: validating an existing block. A reason code from `run` makes the block invalid.
         # - `context.is_ordered`: all replicas build the block from the same ordered actions, and must get one result.
         # - `is_local`: this node builds its own proposal. Only then may its step budget leave actions out.
         is_local = not strict and not context.is_ordered
         steps_used = 0
 
         def run(transaction: Transaction) -> bool | str:
-            """Return whether the included action succeeded, or the reason code if the block cannot include it."""
+            """Return True (succeeded), False (included as failed), or a reason code (cannot be included)."""
             nonlocal steps_used
             nonce, balance = decode_account(state.get(transaction.sender))
             if transaction.nonce != nonce:
@@ -301,7 +315,6 @@ class OwnLedger(Accounts):
             before_nonce = state.checkpoint()
             state.set(transaction.sender, encode_account(nonce + 1, balance))
             before_action = state.checkpoint()
-            # A new step counter for this action. In validation its limit is higher, or absent without `stepLimit`.
             steps = steps_for(self.steps_max, strict=strict, has_step_limit=self._validates_steps, is_local=is_local)
             try:
                 with self._step_budget.run(transaction.hash, steps):
@@ -335,8 +348,7 @@ class OwnLedger(Accounts):
         book = Book(GuardedState(state))
 
         def run_query() -> Any:
-            # If an argument is a large integer, first try the method with instrumented (`watched`) integers, which stop
-            # it before it computes a huge value.
+            # The lambda turns the trial's watched arguments into the bound method's full arguments.
             probe_sizes(getattr(self, _ASK + path), list(arguments), lambda watched: (book, *watched))
             answer = method(self, book, *arguments)
             charge_size(answer)
@@ -355,7 +367,7 @@ class OwnLedger(Accounts):
             raise Misuse(f"query {path!r}: {describe_error(error)}") from error
 
     def _attempt(self, transaction: Transaction, state: StateWriter, steps: Steps) -> tuple[str, str] | None:
-        """Run the action; return (reason code, message) if it is rejected, possibly after partial writes.
+        """Run the action; return None, or (reason code, message) if it is rejected. The caller reverts its writes then.
 
         Raises TooLarge if the method exceeds the limits of `steps`, or needs too much memory.
         """
@@ -368,8 +380,8 @@ class OwnLedger(Accounts):
                 return obstacle
             # `enter` adds or removes the sender's node, and returns whether it could.
             return None if self.enter(transaction, state) else ("roll", "the validator registry rejects this change")
-        action, *arguments = self.read(transaction.detail, transaction.sender)
-        method = getattr(self, _DO + action)
+        name, *arguments = self.read(transaction.detail, transaction.sender)
+        method = getattr(self, _DO + name)
         guarded_state = GuardedState(state)
         book = OpenBook(guarded_state)
         who = checksum_address(transaction.sender)
@@ -393,7 +405,7 @@ class OwnLedger(Accounts):
         except (TooLarge, MachineRefuses, MemoryError, RecursionError, StoreDamaged, StoreRefused):
             raise  # the caller handles `TooLarge`; the others depend on this machine, so replicas would disagree
         except Exception as error:
-            rejection = RAISED, f"{action}: {describe_error(error)}"
+            rejection = RAISED, f"{name}: {describe_error(error)}"
         guarded_state.check()  # raises a failure of the store even if the method has caught it
         return rejection
 

@@ -6,7 +6,8 @@ file.
 
 A *tracker* is a server that gives nodes the addresses of peers. A *node id* is a node's public key. Each `Section`
 class is one table of a file; its docstring and its fields' descriptions are the operator's documentation. `load_config`
-is the entry point.
+is the entry point. The base class `Section` refuses unknown keys, and converts text such as "5" to a field's type. Each
+`_valid_*` function then returns the text to store, possibly normalised, or raises ValueError.
 """
 
 import re
@@ -171,8 +172,8 @@ class NodeSection(Section):
     active: bool = Field(default=True, description="Propose, vote or mine; false: only follow.")
     joined: bool = Field(
         default=False,
-        description="The node has joined an existing network, so the health checks do not expect it to vote until the "
-        "validators add it. `raclette join` sets this.",
+        description="Set by `raclette join` for a node that joins an existing chain. The health checks then do not "
+        "expect the node to vote until it has been made a validator.",
     )
     trust: Annotated[str, AfterValidator(_valid_trust)] = Field(
         default="",
@@ -190,7 +191,7 @@ class NodeSection(Section):
         default=0,
         ge=0,
         le=64,
-        description="Threads that check signatures beside the event loop; 0 costs the least processor time.",
+        description="Threads that verify signatures. With 0 the event loop does so, which costs the least CPU time.",
     )
     miner_threads: int = Field(
         default=1,
@@ -203,20 +204,20 @@ class NodeSection(Section):
         default=str(HISTORY_DEFAULT),
         description=f"Past states kept for calls, balances, traces and proofs: a number of blocks "
         f'below the newest, or `"{ALL}"`. Can be changed at any time; deleted states are not restored. '
-        f"Proofs older than {HISTORY_DEFAULT} blocks end once the history has {ChainLimits().proof_rows_max:,} "
-        "changed values: on an idle `evm` network, after about three days.",
+        f"Merkle proofs for states older than {HISTORY_DEFAULT} blocks are served only until the history holds "
+        f"{ChainLimits().proof_rows_max:,} changed values; an idle `evm` network writes so many in about three days.",
     )
     keep_blocks: int = Field(
         default=0,
         ge=0,
-        description=f"Final blocks to keep; older ones are [pruned](../operate/storage.md#pruning). At least "
-        f"{RETENTION.keep_min:,} and `history`; 0 keeps all. Deleted blocks are not restored.",
+        description=f"Final blocks to keep; older ones are [pruned](../operate/storage.md#pruning) for good. "
+        f"0 keeps all; another value must be at least {RETENTION.keep_min:,}, and at least `history`.",
     )
     flood_max: int = Field(
         default=FLOOD_MAX,
         ge=0,
-        description="Under `pbft` and `senate`, the node relays everything to all linked validators while they are at "
-        "most this many, counting itself. Among more it "
+        description="Under the protocols `pbft` and `senate`: the most linked validators, counting this node, among "
+        "which the node relays everything to all. With more validators, the node "
         "[relays to a few](../../spec/repetition.md#relay-among-many-validators).",
     )
     index: bool = Field(
@@ -248,7 +249,7 @@ class NetworkSection(Section):
     listen: HostPort = Field(
         default="127.0.0.1:7045",
         description="Address for peers; port 0: any free one. `[::]` takes IPv6 and IPv4. If the machine does not have "
-        "the address yet, the node listens there as soon as it has; the addresses below work alike.",
+        "the address yet, the node listens there as soon as it has. This holds for every `listen` key.",
     )
     advertise: OptionalHostPort = Field(
         default="",
@@ -268,16 +269,16 @@ class NetworkSection(Section):
     )
     share_genesis: bool = Field(
         default=True,
-        description="Send the genesis file, and the addresses of validators, configured peers and the tracker, to any "
-        "peer that has none and asks (`raclette join`), and snapshots of the state; also the genesis file to RPC "
-        "clients (`--verify`, receipts).",
+        description="Serve machines that run `raclette join`: send them the genesis file, snapshots of the state, "
+        "and the addresses of validators, configured peers and the tracker. Also send the genesis file "
+        "to RPC clients, which need it for `--verify` and receipts.",
     )
     max_peers: int = Field(
         default=64,
         ge=1,
         le=1024,
         description="Maximum number of peers to dial, including those from the tracker. A quarter is reserved for "
-        "validators and useful peers.",
+        "validators and for peers that have delivered new blocks or transactions.",
     )
 
 
@@ -299,16 +300,16 @@ class RpcSection(Section):
     )
     names: tuple[NamedAddress, ...] = Field(
         default=(),
-        description='Account names for the explorer, each as `"alice=0x…"`; others have the names of the chain.',
+        description='Account names for the explorer, each as `"alice=0x…"`; other accounts show on-chain names.',
     )
     origins: tuple[str, ...] = Field(default=(), description='Web origins that may call, besides loopback; `"*"`: any.')
     vhosts: tuple[str, ...] = Field(
         default=(), description="Host names by which this server may be called, besides localhost."
     )
-    max_connections: int = Field(default=512, ge=1, le=65_536, description="Open connections of clients.")
-    max_websockets: int = Field(default=128, ge=1, le=65_536, description="Open WebSockets, of those connections.")
+    max_connections: int = Field(default=512, ge=1, le=65_536, description="Maximum open connections of all clients.")
+    max_websockets: int = Field(default=128, ge=1, le=65_536, description="Maximum WebSockets among the connections.")
     max_waiting_mib: int = Field(
-        default=512, ge=1, le=65_536, description="MiB of answers that clients have not read yet."
+        default=512, ge=1, le=65_536, description="Maximum MiB of unread answers; then requests wait or fail."
     )
     max_subscriptions: int = Field(
         default=512,
@@ -320,30 +321,30 @@ class RpcSection(Section):
     max_notifications: int = Field(
         default=1_024, ge=1, description="Unsent notifications at which a WebSocket is closed."
     )
-    max_filters: int = Field(default=1_000, ge=1, le=65_536, description="Installed filters of all clients.")
+    max_filters: int = Field(default=1_000, ge=1, le=65_536, description="Maximum event filters of all clients.")
     max_live_pages: int = Field(default=128, ge=1, le=65_536, description="Open explorer pages with live updates.")
     max_downloads: int = Field(
         default=32, ge=1, le=1_024, description="Shared files sent at once; further requests wait."
     )
     download_wait_s: float = Field(
-        default=20.0, gt=0, le=86_400, description="Seconds that a download waits while no other one advances."
+        default=20.0, gt=0, le=86_400, description="Seconds that a queued download waits if no running one advances."
     )
     max_queued_requests: int = Field(
-        default=512, ge=1, le=65_536, description="Requests that wait for their turn or for a receipt."
+        default=512, ge=1, le=65_536, description="Maximum requests that await their turn or a transaction's receipt."
     )
     max_request_mib: int = Field(default=2, ge=1, le=1_024, description="MiB of a request or WebSocket message.")
-    max_batch: int = Field(default=1_000, ge=1, le=1_000_000, description="Calls in a batch.")
+    max_batch: int = Field(default=1_000, ge=1, le=1_000_000, description="Maximum calls in a JSON-RPC batch.")
     max_response_mib: int = Field(default=25, ge=1, le=4_096, description="MiB of the response to one request.")
     request_timeout_s: float = Field(default=30.0, gt=0, le=86_400, description="Seconds to answer one request.")
     delivery_timeout_s: float = Field(
         default=15.0,
         gt=0,
         le=86_400,
-        description="Seconds by which a client may fall behind 100 kbit/s when it sends, or 67 kbit/s when it reads.",
+        description="Seconds that a client's transfer may lag behind 100 kbit/s (requests) or 67 kbit/s (answers).",
     )
     max_call_gas: int = Field(default=50_000_000, ge=21_000, le=2**40, description="Gas of one `eth_call` or estimate.")
-    trace_timeout_s: float = Field(default=5.0, gt=0, le=86_400, description="Seconds of one trace.")
-    max_trace_steps: int = Field(default=2_000_000, ge=1, description="Opcodes of one trace.")
+    trace_timeout_s: float = Field(default=5.0, gt=0, le=86_400, description="Seconds after which a trace fails.")
+    max_trace_steps: int = Field(default=2_000_000, ge=1, description="Executed opcodes after which a trace fails.")
     client_share: float = Field(
         default=0.25,
         gt=0,
@@ -359,8 +360,8 @@ class RpcSection(Section):
     )
     extra_data: Literal["auto", "whole", "cut"] = Field(
         default="auto",
-        description="A header's `extraData` beyond 32 bytes: `whole` hashes to the block's hash, `cut` suits web3.py. "
-        "`auto` cuts it only for the `User-Agent` of web3.py and its transports.",
+        description="How to return a header's `extraData` of over 32 bytes: `whole`, so that clients can check the "
+        "block's hash, or `cut`, as web3.py needs. `auto` cuts for the `User-Agent` of web3.py and its transports.",
     )
     trusted_proxies: tuple[Annotated[str, AfterValidator(parse_proxy)], ...] = Field(
         default=(),
@@ -389,9 +390,7 @@ class FaucetSection(Section):
     network_day_max: int = Field(
         default=_FAUCET.network_day_max, ge=1, description="Requests of one network (IPv4 /24, IPv6 /64) in 24 hours."
     )
-    # The amount that the clients of one IP network may receive together, whereas `network_day_max` counts requests.
-    # With 0 the limit is five times `request_max`, but it is waived while the grants to all networks in 24 hours,
-    # including the requested one, total at most half of `day_max` and at most half of the faucet's balance.
+    # This limits the amount, whereas `network_day_max` counts requests. "All grants" include the requested one.
     network_max: Amount = Field(
         default="0",
         description="Maximum amount per IP network in 24 hours. With 0 it is five times `request_max`, but does not "
@@ -412,7 +411,8 @@ class FaucetSection(Section):
 class WalletPageSection(Section):
     """The [wallet page](../use/wallet-page.md). Host names, proxies and limits are those of `[rpc]`.
 
-    With `trusted_proxies`, 16,384 connections and queued requests are the default here, if so many files may be open.
+    With `trusted_proxies`, `max_connections` and `max_queued_requests` default to 16,384 for the page, provided that
+    the operating system allows the process so many open files.
     """
 
     listen: tuple[HostPort, ...] = Field(
@@ -442,7 +442,7 @@ class MetricsSection(Section):
 class LimitsSection(Section):
     """Resource limits for peers. See `live/transport/limits.py` for reasons."""
 
-    inbound_max: int = Field(default=_DEFAULTS.inbound_max, ge=1, description="Links opened by others.")
+    inbound_max: int = Field(default=_DEFAULTS.inbound_max, ge=1, description="Maximum connections opened by peers.")
     inbound_per_ip_max: int = Field(
         default=_DEFAULTS.inbound_per_ip_max, ge=1, description="Inbound links from one network (IPv4 /24, IPv6 /64)."
     )
@@ -460,7 +460,7 @@ class LimitsSection(Section):
         default=_DEFAULTS.silence_timeout / SECOND,
         gt=0,
         le=86400,
-        description="Silence after which a link counts as dead.",
+        description="Seconds without received data after which a link is closed. Keep it above `ping_interval_s`.",
     )
     inbound_mib_per_s: float = Field(
         default=_DEFAULTS.inbound_bytes_per_second / MEBIBYTE,
@@ -475,7 +475,7 @@ class LimitsSection(Section):
         description="MiB a second read from all peers of one network together, except validators.",
     )
     inbound_frames_per_s: int = Field(
-        default=_DEFAULTS.inbound_frames_per_second, ge=1, description="Frames a second read from one peer."
+        default=_DEFAULTS.inbound_frames_per_second, ge=1, description="Messages a second read from one peer."
     )
     queued_mib_max: int = Field(
         default=_DEFAULTS.queued_bytes_max // MEBIBYTE,
@@ -486,7 +486,7 @@ class LimitsSection(Section):
         default=100 * BudgetLimits().background_share,
         gt=0,
         le=100,
-        description="Percent of one core for peers that are not validators and have used up their allowance.",
+        description="Percent of one core shared by all non-validator peers that have exceeded a fixed CPU budget.",
     )
     redial_last_s: float = Field(
         default=_DEFAULTS.redial_last / SECOND, gt=0, le=86400, description="Longest wait between dials, in seconds."
@@ -567,8 +567,9 @@ class NodeConfigFile(_File):
     def page_limit(self, key: str) -> int:
         """Return the value that the `[rpc]` limit `key` has at the wallet page's port.
 
-        A reverse proxy opens a connection for each waiting call. So with trusted proxies the limit is
-        PROXIED_PAGE_LIMIT, unless the operator has set `key` or `max_connections`.
+        `key` is "max_connections" or "max_queued_requests". A reverse proxy opens a connection for each waiting call,
+        so with trusted proxies both default to PROXIED_PAGE_LIMIT. Setting `max_connections` turns off both defaults;
+        `process_limits` does that too if the process may open too few files.
         """
         is_default = not {key, "max_connections"} & self.rpc.model_fields_set
         return PROXIED_PAGE_LIMIT if is_default and self.rpc.trusted_proxies else int(getattr(self.rpc, key))
@@ -623,7 +624,8 @@ def load_config(model: type[F], path: Path | None) -> F:
         if isinstance(table, dict):
             # `read_variable` gets the file's value so that it can refuse an empty variable that would erase it.
             table[key] = read_variable(name, table.get(key, ""), f"{'.'.join((*tables, key))} of {path}")
-    # Omitted keys get the defaults of this file's model: a tracker's limits differ from those of `LimitsSection`.
+    # Pydantic would complete a partial table from its class's defaults, and lose values such as the tracker's
+    # `inbound_max=4096`. So start each table from the values that the file's model sets explicitly.
     for section, field in model.model_fields.items():
         if isinstance(overrides := values.get(section), dict):
             values[section] = field.default.model_dump(exclude_unset=True) | overrides

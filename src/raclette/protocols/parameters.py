@@ -1,7 +1,12 @@
 """Base model and validation of protocol parameters (`config.protocol` in genesis).
 
-Each consensus protocol subclasses `ProtocolParameters`. A *caution* is a warning about a valid but risky value. A
-*seat* is a unit of voting weight in a committee. REP-9 is a rule of spec/repetition.md.
+Each consensus protocol subclasses `ProtocolParameters`, with one Pydantic field for each parameter.
+
+1. When a chain is created, `written_out` adds recommended values to the user's, and the genesis file stores them.
+2. `parse_parameters` validates the file's values. An omitted parameter gets its field's default.
+3. `all_cautions` yields *cautions*: warnings about values that are valid but risky.
+
+A *seat* is a unit of voting weight in a committee. REP-9 is a rule of spec/repetition.md.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -16,8 +21,8 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import did_you_mean
 from raclette.primitives.units import MILLISECOND
 
-PATH = "config.protocol"
-# Empty blocks more often than this fill disks: each is a kilobyte at every node.
+PATH = "config.protocol"  # the parameters' place in the genesis file, for error messages
+# A shorter `idle_interval_ms` gets a caution, since each empty block takes a kilobyte at every node.
 IDLE_INTERVAL_LEAST_MS = 200
 # A timeout below this, and below a tenth of its default, gets a caution. The user probably meant seconds, which is the
 # unit in other blockchain clients.
@@ -28,7 +33,7 @@ REPEAT_LEAST = 20 * MILLISECOND
 
 
 def repeat_interval(ms: int, times: int = 1) -> int:
-    """Return the interval (ns) that fits `times` retransmissions into `ms` milliseconds, within the limit of REP-9."""
+    """Return the interval (ns) that fits `times` retransmissions into `ms` milliseconds, but at least REPEAT_LEAST."""
     return max(REPEAT_LEAST, ms * MILLISECOND // times)
 
 
@@ -42,12 +47,13 @@ class ProtocolParameters(BaseModel):
     model_config = ConfigDict(extra="forbid", frozen=True, strict=True)
     # Recommended values by parameter name, which a new genesis file states explicitly.
     fresh: ClassVar[Mapping[str, Any]] = MappingProxyType({})
-    # Recommended timeouts for real networks. A new genesis file gets them as well as `fresh`, except one that the
-    # Python library for small programs creates (`library.genesis`).
+    # Like `fresh`, for the timeouts of real networks. They are separate because `library.genesis`, which makes the
+    # genesis of a node embedded in a Python program, must leave them out to match its earlier releases.
     deployed: ClassVar[Mapping[str, Any]] = MappingProxyType({})
-    # Whether the protocol tolerates Byzantine nodes. If it tolerates only crashes, simulations use no Byzantine nodes.
+    # Whether the protocol tolerates Byzantine nodes ("liars"). A subclass that tolerates only crashes sets False: its
+    # quorum is then a majority, and simulations use no Byzantine nodes.
     bears_liars: ClassVar[bool] = True
-    # The names of the parameters that are timeouts (ms) for a leader or a round.
+    # The names of the parameters that are timeouts (ms) for a leader or a round. `all_cautions` checks them.
     timeout_names: ClassVar[tuple[str, ...]] = ()
 
     # Every protocol has this parameter, since the node implements it (`node.consensus.idle`).
@@ -62,19 +68,22 @@ class ProtocolParameters(BaseModel):
     def faults_and_quorum(cls, seats: int) -> tuple[int, int] | None:
         """Return (tolerated faulty seats, quorum) for `seats` seats; None selects the standard thresholds.
 
-        `protocols.committee` defines the standard ones. A protocol with a committee may state fewer faults and a larger
-        quorum, up to `seats - faults`.
+        The standard for 3f + 1 seats is (f, 2f + 1), if faults are Byzantine. An override may only lower the faults and
+        raise the quorum, up to `seats - faults`; `protocols.committee` refuses other values.
         """
         return None
 
     @classmethod
     def names(cls) -> list[str]:
-        """Return all parameter names, the protocol's own first."""
+        """Return all parameter names, the subclass's before those of this base class."""
         return sorted(cls.model_fields, key=lambda name: name in ProtocolParameters.model_fields)
 
     @property
     def called_after_ms(self) -> int:
-        """Idle time after which the node asks the engine for an empty block; 0: never."""
+        """Idle time after which the node asks the engine for an empty block; 0: never.
+
+        A protocol whose engine has its own timer for `idle_interval_ms` overrides this to return 0.
+        """
         return self.idle_interval_ms
 
     def all_cautions(self) -> Iterator[str]:
@@ -100,20 +109,24 @@ class ProtocolParameters(BaseModel):
 
     @classmethod
     def for_deployment(cls, chosen: Mapping[str, Any]) -> dict[str, Any]:
-        """Return `written_out(chosen)`: real and simulated networks get the same parameters."""
+        """Return `written_out(chosen)`. This alias is part of the released API; override `written_out`."""
         return cls.written_out(chosen)
 
     def outage(self, stakes: Sequence[int], offline: int) -> Fraction | None:
-        """Return the halt probability per block while the `offline` largest stakers are offline; None if unknown."""
+        """Return the chance that a block finds no quorum while the `offline` validators with most stake are down.
+
+        `stakes` has each validator's stake or seats. `protocols.outage` reports the result to operators. The default,
+        None, means that the protocol gives no estimate.
+        """
         return None
 
     @property
     def block_ms(self) -> int:
-        """Block interval in milliseconds under steady load, to convert per-block probabilities to time."""
+        """Estimated milliseconds per block under load, with which `outage` is converted to a time between halts."""
         return 1_000
 
     def cautions(self) -> Iterator[str]:
-        """Yield a warning for each risky value, as "NAME VALUE: consequence; safe values"."""
+        """Yield a warning for each risky value, as "NAME VALUE: consequence; safe values". Subclasses override it."""
         yield from ()
 
 
@@ -131,12 +144,12 @@ def parse_parameters(model: type[Model], values: Mapping[str, Any]) -> Model:
 def accepts(detail: ErrorDetails) -> str:
     """Describe the accepted values for a pydantic validation error."""
     context = detail.get("ctx", {})
-    if detail["type"] == "value_error":
+    if detail["type"] == "value_error":  # one of our validators raised ValueError, whose text is complete
         return str(context["error"])
     return _MESSAGES.get(detail["type"], detail["msg"]).format(**context)
 
 
-# Messages by pydantic error type.
+# Messages by pydantic error type. Placeholders are filled from the error's "ctx". `live.config` uses them too.
 _MESSAGES: Mapping[str, str] = {
     "int_type": "accepted is an integer",
     "int_from_float": "accepted is an integer",
@@ -162,11 +175,13 @@ _MESSAGES: Mapping[str, str] = {
 
 def _describe(model: type[ProtocolParameters], detail: ErrorDetails) -> str:
     """Return the message for one validation error: the key's path, what is wrong, and what is accepted."""
+    # "loc" is the path of the faulty key, such as ("validators", 2). It is empty if a check of the whole model failed.
     location = ".".join(str(part) for part in detail["loc"])
     path = f"{PATH}.{location}" if location else PATH
     if detail["type"] == "extra_forbidden":
         suggestion = did_you_mean(str(detail["loc"][-1]), model.model_fields)
         return f"{path}: unknown key; {suggestion}accepted: {', '.join(model.names())}"
+    # For a `Literal` field, list the choices from its annotation, without the quotes that pydantic adds.
     field = model.model_fields.get(str(detail["loc"][0])) if detail["loc"] else None
     choices = get_args(field.annotation) if field is not None and detail["type"] == "literal_error" else ()
     accepted = "accepted: " + ", ".join(map(str, choices)) if choices else accepts(detail)

@@ -7,7 +7,6 @@ rates from it with the functions here. Nodes are numbered from 0, and times are 
 - The *ledger* is the application that executes transactions. *Sample accounts* are test accounts with fixed keys.
 - "Genesis' `config.protocol`" and "`config.ledger`" are sections of the genesis file, not the fields of `SimConfig`.
 - A *liar* is a Byzantine node. A *term* is the period of one validator set (TERM-n are rules of spec/terms.md).
-- A run has *settled* when the honest nodes share one head, whose chain has the clients' transactions.
 """
 
 from collections.abc import Mapping
@@ -64,34 +63,39 @@ _PARETO_SHAPE = (116, 100)
 class Workload:
     """Schedule of `count` transactions of the sample accounts (`ledgers.samples`), sent to the nodes in turn.
 
-    One is sent every `interval` ns from `start` on, or at that mean interval with `poisson`. One that is not executed
-    after `patience` ns is also sent to the next node. Amounts are 1 to `value_max`: "uniform", "fixed" (always the
-    maximum) or "pareto" (shape 1.16, the 80/20 law). `outputs` bounds a payment's receivers where the ledger allows
-    several. `mischief` counts the attacks of `sim.bad_clients`. With `calls`, the transactions are contract calls.
-
-    `hasty` clients send several transactions at once to different nodes, in reverse order, and some spend unconfirmed
-    funds (`sim.new_accounts`). They resend a refused one to the first node with a new block, and never an accepted one.
+    Times are in virtual nanoseconds.
     """
 
     count: int = 100
+    # One transaction is sent every `interval`, from `start` on.
     interval: int = SECOND // 20
     start: int = SECOND
+    # A transaction that is not executed after this time is also sent to the next node.
     patience: int = 3 * SECOND
+    # Whether the gaps are random and exponential, with `interval` as their mean.
     poisson: bool = False
+    # The distribution of amounts from 1 to `value_max` wei: "uniform", "fixed" (the maximum) or "pareto" (80/20 law).
     values: str = "uniform"
     value_max: int = 1_000_000
+    # The number of attacks by malicious clients (`sim.bad_clients`), which use accounts of their own.
     mischief: int = 0
+    # The fewest and the most receivers of a payment, where the ledger allows several.
     outputs: tuple[int, int] = ONE_OUTPUT
+    # If not empty, the transactions are these contract calls instead of payments.
     calls: tuple[Call, ...] = ()
+    # Hasty clients send several transactions at once to different nodes, in reverse order, and some spend unconfirmed
+    # funds (`sim.new_accounts`). They resend a transaction only if it was refused, to the first node with a new block.
     hasty: bool = False
 
     def times(self, seed: int) -> list[int]:
         """Return the virtual time of each first submission, ascending."""
         if not self.poisson:
             return [self.start + number * self.interval for number in range(self.count)]
-        random, time, times = Random(seed, _STREAM_ARRIVALS), self.start, []
+        random = Random(seed, _STREAM_ARRIVALS)
+        time = self.start
+        times = []
         for _ in range(self.count):
-            time += 1 + fixed_point.exponential(self.interval, random.next64())
+            time += 1 + fixed_point.exponential(self.interval, random.next64())  # 1 ns keeps the times distinct
             times.append(time)
         return times
 
@@ -101,7 +105,7 @@ class Workload:
         return times[-1] + self.interval if times else self.start
 
     def amounts(self, seed: int) -> list[int]:
-        """Return each transfer's wei; empty for uniform amounts, which are drawn with their receivers."""
+        """Return each transfer's wei; empty for uniform amounts, which `ledgers.samples` draws itself."""
         random = Random(seed, _STREAM_AMOUNTS)
         if self.values == "fixed":
             return [self.value_max] * self.count
@@ -118,57 +122,70 @@ class Workload:
 class SimConfig:
     """All inputs of a run: the same config gives the same trace within a release.
 
-    `network` is "lan", "wan", "internet-2019" or a `NetworkSpec`; `topology` is "full", "fanout", "regular",
-    "bitcoin" or a file's path, and `degree` is a node's number of neighbours in "fanout" and "regular".
-    `parameters` go to genesis' `config.protocol`, where `validators` may be a count of the first nodes.
-    The last `observers` nodes do not vote; `liars` maps node numbers to lies. `hash_shares` is each node's relative
-    hash power and `balances` each sample account's wei (empty: equal). `checkers` selects checkers by name (empty: the
-    default ones). `slowness` multiplies each node's CPU costs (0 or empty: work is free; see `processor`). `contracts`
-    is the creation data of the contracts in genesis. `changes` change the validators, in order. Nodes have the settings
-    of a deployed node, except for `settings`. `usage` adds clients beside the workload.
-    With `rejoins`, the operator of a node that is too far behind gives it a snapshot. With `new_databases`, or if a
-    node is restored, databases begin by noting their signatures, as deployed ones do (TERM-53).
+    A run has up to three stages, in virtual nanoseconds:
 
-    The run lasts at least `duration` ns. With `blocks` (or `final_blocks`) it continues until every honest head (or
-    final block) has that height, for at most `limit` ns, and then until it has settled, for at most `settle` ns.
-    With a `core` of nodes, only those must settle, and clients resend nothing after `duration` (see `sim.core`).
-    `real_keys` signs with Ed25519. `beyond` declares more liars than the protocol tolerates; it does not change the
-    run. `patient` has no effect: all nodes defer votes.
+    1. It lasts for `duration`, or until the schedules of faults, clients and `changes` end, if that is later.
+    2. If `blocks` (or `final_blocks`) is not 0, it continues until every honest head (or final block) has that height.
+       In that case, stages 1 and 2 end at the time `limit` at the latest.
+    3. It continues until the honest nodes share one head with the clients' transactions, for at most `settle` more.
     """
 
     protocol: str = DEFAULT_PROTOCOL
     ledger: str = "bank"
     nodes: int = 4
-    observers: int = 0  # how many of the `nodes`, the last ones, do not vote
+    # How many of the `nodes`, the last ones, do not vote.
+    observers: int = 0
     seed: int = 1
+    # Delays and bandwidth: "lan", "wan", "internet-2019" or a `NetworkSpec`.
     network: str | NetworkSpec = "lan"
+    # Which nodes are linked: "full", "bitcoin", a file's path, or "fanout" or "regular" with `degree` neighbours.
     topology: str = "full"
     degree: int = 8
+    # The protocol's parameters for the genesis file. `validators` may be a number, which selects the first nodes.
     parameters: Mapping[str, Any] = field(default_factory=dict)
-    accounts: int = 100  # how many sample accounts are funded for the workload
-    balances: tuple[int, ...] = ()  # the wei of each; empty: SAMPLE_BALANCE
+    # How many sample accounts the workload uses, and the wei of each (empty: equal balances).
+    accounts: int = 100
+    balances: tuple[int, ...] = ()
+    # The creation data of the contracts in genesis.
     contracts: tuple[bytes, ...] = ()
     workload: Workload = Workload()
-    faults: tuple[Fault, ...] = ()  # scheduled incidents, including operators' actions such as `Join` and `Move`
+    # Scheduled incidents, including operators' actions such as `Join` and `Move`.
+    faults: tuple[Fault, ...] = ()
+    # The behaviour of each Byzantine node, by node number.
     liars: Mapping[int, LiarSpec] = field(default_factory=dict)
-    hash_shares: tuple[int, ...] = ()  # relative hash power by node; empty: equal, but none for observers
+    # Each node's relative hash power. Empty: equal, but none for observers.
+    hash_shares: tuple[int, ...] = ()
+    # The names of the invariant checkers to run. Empty: the default ones.
     checkers: tuple[str, ...] = ()
     duration: int = 10 * SECOND
     blocks: int = 0
     final_blocks: int = 0
     limit: int = HOUR
     settle: int = 120 * SECOND
-    fsync_us: int = 200  # the time that one fsync takes
-    cpu_us: int = 0  # a fixed time for which each event keeps a node busy
+    # Microseconds that one fsync takes, and that a node is busy with each event, whatever the event is.
+    fsync_us: int = 200
+    cpu_us: int = 0
+    # Each node's factor on the measured CPU costs of its work (`sim.processor`). 0 or empty: those costs are ignored.
     slowness: tuple[int, ...] = ()
+    # Whether nodes sign with Ed25519 instead of a cheap stand-in.
     real_keys: bool = False
+    # Ignored; accepted for compatibility.
     patient: bool = False
-    beyond: bool = False  # declares more liars than the protocol tolerates; affects only how the run is judged
+    # Tells checkers and the report that there are more liars than the protocol tolerates. Nodes behave the same.
+    beyond: bool = False
+    # Changes of the validator set, in order.
     changes: tuple[ValidatorChange, ...] = ()
-    settings: tuple[Setting, ...] = ()  # overrides of the local settings that a deployed node has
+    # Overrides of nodes' local settings, which otherwise are those of a deployed node.
+    settings: tuple[Setting, ...] = ()
+    # Whether a simulated operator gives a snapshot to a node that is too far behind to catch up.
     rejoins: bool = False
+    # If not empty, only these nodes must finish stage 3, and clients resend nothing after `duration`, since a resent
+    # transaction could hide a halt (`sim.core`).
     core: tuple[int, ...] = ()
+    # Clients beside the workload, which test mempools, permissions and elections.
     usage: Usage = NO_USAGE
+    # Whether honest nodes store their first signatures, as newly deployed ones do. A signature of theirs that is not
+    # stored then reveals that they have lost an earlier database (TERM-53). Any `Restore` fault turns this on too.
     new_databases: bool = False
 
     @property
@@ -197,12 +214,12 @@ class SimConfig:
         # Each `Restore` or `Move` gives a node a new machine and leaves the old one behind. Those are numbered from 0.
         # An `OldMachine` fault brings one of them back.
         losses = [fault for fault in self.faults if isinstance(fault, Restore | Move)]
-        return [
-            fault
-            for fault in self.faults
-            if isinstance(fault, OldMachine)
-            and not 0 <= fault.machine < sum(loss.node == fault.node and loss.at < fault.at for loss in losses)
-        ]
+
+        def old_machine_count(fault: OldMachine) -> int:
+            return sum(1 for loss in losses if loss.node == fault.node and loss.at < fault.at)
+
+        returns = [fault for fault in self.faults if isinstance(fault, OldMachine)]
+        return [fault for fault in returns if not 0 <= fault.machine < old_machine_count(fault)]
 
     def validate(self) -> None:
         """Raise ConfigError for an invalid field, naming it and the accepted values."""
@@ -293,8 +310,8 @@ def make_signers(config: SimConfig) -> list[Signer]:
     if config.real_keys:
         seeds = [sha256(b"raclette world key %d %d" % (config.seed, i)).digest() for i in range(config.nodes)]
         return [Ed25519Signer(seed) for seed in seeds]
-    ideal = make_signatures(config.seed)
-    return [ideal.signer(node_id) for node_id in node_ids(config.nodes, config.seed)]
+    stand_in = make_signatures(config.seed)
+    return [stand_in.signer(node_id) for node_id in node_ids(config.nodes, config.seed)]
 
 
 def _placeholder_ids(config: SimConfig) -> list[bytes]:
@@ -360,15 +377,17 @@ def make_alloc(config: SimConfig) -> dict[str, Any]:
 def workload_parameters(config: SimConfig, accounts: int) -> dict[str, Any]:
     """Return what the workload needs in `config.ledger`, if `accounts` accounts take part."""
     parameters = sample_parameters(config.ledger, accounts, config.workload.count)
-    has_contracts = (config.contracts or config.workload.calls) and traits_of(config.ledger).optional_contracts
-    return {**parameters, CONTRACTS: True} if has_contracts else parameters
+    # A ledger with `optional_contracts` runs contracts only if its parameter `CONTRACTS` is set.
+    needs_flag = (config.contracts or config.workload.calls) and traits_of(config.ledger).optional_contracts
+    return {**parameters, CONTRACTS: True} if needs_flag else parameters
 
 
 def make_ledger_parameters(config: SimConfig) -> dict[str, Any]:
     """Return genesis' `config.ledger` as the clients and front-running liars need it."""
     accounts = config.accounts
     if any(spec.name == front_run.NAME for spec in config.liars.values()):
-        accounts += accounts_of(config.workload.mischief) + 1  # the last account is for the liars that front-run
+        # Sample accounts are in this order: the workload's, the malicious clients', and one for the front-runners.
+        accounts += accounts_of(config.workload.mischief) + 1
     # Add the ledger's recommended parameters, except those that simulations omit (`unsimulated`).
     parameters = written_out(config.ledger, workload_parameters(config, accounts))
     for name in traits_of(config.ledger).unsimulated:

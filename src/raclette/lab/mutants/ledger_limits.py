@@ -1,11 +1,18 @@
 """Deliberate bugs that remove limits of ledgers, damage the database, or make its check miss damage.
 
-Each `mutant(id, where it is tested, title, ...)` monkey-patches the real code with its `swaps`. One of the checkers in
-`invariants` must then fire in the *hunt*, Raclette's randomised fault testing. Simulated networks are too small to
-reach these limits, so the hunt also tests ledgers without a network, and damages databases.
+This is mutation testing of the *hunt*, Raclette's randomised fault testing: with any one of these bugs planted, the
+hunt must fail. The helpers here are therefore wrong on purpose. Each has the signature of the code that it replaces. A
+*ledger* is an application on the chain, such as `coins` (UTXO payments) or `poll` (elections).
 
-`ON_COMMITTEE` selects a protocol with fixed validators, and `ON_STAKE` one with a validator registry. `source` says
-where the bug has really occurred.
+An entry of `MUTANTS` has:
+
+- An id, which must be unique among the bugs that are hunted under one protocol.
+- The kind of protocol to hunt under: `ON_COMMITTEE` has fixed validators, and `ON_STAKE` a validator registry.
+- A title, and as `source` the incident in which the bug really occurred.
+- `swaps`: each `Swap(class or module, name, replacement)` is a monkey patch that lasts while the bug is planted.
+- `invariants`: the findings that count as catching the bug; any one suffices. "ledger-input" comes from
+  `lab.hunt.ledgers`, which tests ledgers without a network, since simulated networks are too small to reach their
+  limits. "undo-…" comes from `lab.hunt.reorganisations`, which tests a chain's database. "exception" is a crash.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -25,12 +32,16 @@ from raclette.ledgers.poll.records import read_names
 from raclette.ledgers.user_code import TooLarge, call_user_code
 from raclette.store.contract import Batch, Store
 
+# The real constructors, saved before any swap so that their replacements can call them.
 _unspent_init = Unspent.__init__
 _archive_init = Archive.__init__
 
 
 def _call_crashing_on_limit(function: Callable[..., Any], *arguments: object, **limits: Any) -> Any:
-    """Turn a user's rule that exceeds its stack or memory limit into a MemoryError, which stops the node."""
+    """Call user code (a validation rule or a custom ledger's method), but turn TooLarge into MemoryError.
+
+    Ledgers answer TooLarge, an exceeded limit, by rejecting the transaction. A MemoryError stops the node.
+    """
     try:
         return call_user_code(function, *arguments, **limits)
     except TooLarge as error:
@@ -38,17 +49,17 @@ def _call_crashing_on_limit(function: Callable[..., Any], *arguments: object, **
 
 
 def _index_by_page(self: Unspent, state: StateWriter, *, by_size: bool = False) -> None:
-    """Ignore `by_size`: always index an owner's unspent outputs in pages, which a payment must rewrite whole."""
+    """Turn off `by_size`, the index that makes a payment's cost independent of how many outputs its parties own."""
     _unspent_init(self, state, by_size=False)
 
 
 def _count_all_elections(organiser: bytes, height: int, state: StateReader) -> int:
-    """Count all elections of the chain, also closed ones and those of other organisers."""
+    """Count all elections ever opened, by their names. Only this organiser's unclosed ones should count."""
     return len(read_names(state))
 
 
 def _skip_undo_check(*_: Any) -> Iterator[str]:
-    """Skip the check of the undo records, from which the states of earlier blocks are restored."""
+    """Report no problems, instead of checking that each block's undo record restores its parent's state."""
     return iter(())
 
 
@@ -92,6 +103,7 @@ MUTANTS: tuple[Mutant, ...] = (
         source="Raclette: one signed entry stopped every peer of the library",
         invariants=("ledger-input",),
         swaps=(
+            # Both modules import the function by name, so each needs its own swap.
             Swap(data_ledger, "call_user_code", _call_crashing_on_limit),
             Swap(kit, "call_user_code", _call_crashing_on_limit),
         ),

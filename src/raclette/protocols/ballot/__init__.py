@@ -4,7 +4,14 @@ At each height, miners make competing blocks (*candidates*) at low difficulty. A
 vote for one of them. The candidate with the most weight is elected, and the votes are stored as its *certificate*. The
 voters are the *enrolled* nodes: those that the chain's state registers with an account's stake.
 
-The state machine is in `engine`. It uses:
+Two parameters select the variant:
+
+- `quorum` is the turnout that an election must exceed, 1/3 by default. From 2/3 on, an elected block is final. Below
+  that, a branch with more accumulated weight can replace it.
+- `voting_version` 2, which new chains get, weighs votes in proportion to stake. Version 1 ranks the voters by stake
+  into three bands of fixed weights.
+
+This file exports the protocol and describes it to other packages. The state machine is in `engine`. It uses:
 
 - for candidates: `mining`, `rules` (validity), `admission` (bounds) and `tree` (fork choice by accumulated weight);
 - for votes: `weights`, `voter` (our own), `vote_store`, `election` (counting), `certificate`, `evidence` (of fraud);
@@ -13,11 +20,12 @@ The state machine is in `engine`. It uses:
 Source: our own description of the course project "hybrid consensus"; there is no paper. BAL-n are rules of
 `spec/ballot.md`. Deviations from the original design:
 
-- A miner writes into its candidate when it made it, in milliseconds. Since it could backdate that time, a receiver
-  counts it as at most `claim_bound_ms` before the candidate's arrival (BAL-14).
+- In version 1, voters prefer the earliest candidate, by the time that its miner wrote into it. To limit backdating, a
+  voter counts a candidate as made at most `claim_bound_ms` before its arrival (BAL-14).
 - If the parameter `quorum` is one half or more, the winner itself needs more than that fraction of the total weight.
   Requiring only that enough voters take part would let two candidates of one height get certificates.
-- The vote can then split so that nobody wins. It is repeated in rounds, each justified by earlier votes.
+- The vote can then split so that nobody wins. The voters then vote again in a further round, and cite votes of the
+  earlier round to justify their new choice.
 """
 
 from collections.abc import Sequence
@@ -34,7 +42,8 @@ from raclette.protocols.declaration import Declaration, at_most_one_in
 
 
 def _miner(header: Header, node_ids: Sequence[bytes]) -> bytes:
-    """Return the block's miner among `node_ids`, or b"". A header holds only the first TAG_BYTES of its id (BAL-6)."""
+    """Return the block's miner among `node_ids`, or b"" if it is none of them."""
+    # The header's extra data begins with only a prefix of the miner's id, of TAG_BYTES bytes (BAL-6).
     return next((node for node in node_ids if header.extra_data.startswith(node[:TAG_BYTES])), b"")
 
 
@@ -44,10 +53,11 @@ def _votes(chain_id: int, header: Header, encoded: bytes) -> dict[bytes, list[by
         certificate = decode_certificate(chain_id, header.number, encoded)
     except InvalidCertificate:  # malformed, or empty because the block has no certificate yet
         return {}
-    votes: dict[bytes, list[bytes]] = {}
+    # A certificate may also hold votes for the candidates that lost.
+    voters_by_candidate: dict[bytes, list[bytes]] = {}
     for vote in certificate.votes:
-        votes.setdefault(vote.block_hash, []).append(vote.voter)
-    return votes
+        voters_by_candidate.setdefault(vote.block_hash, []).append(vote.voter)
+    return voters_by_candidate
 
 
 # What the node, the simulator and the explorer (a chain's web interface) need to know about this protocol.
@@ -57,20 +67,22 @@ DECLARATION = Declaration(
     research=True,  # no published proof covers the design
     seals=True,  # blocks carry proof of work
     enrolls=True,  # the voters are the enrolled nodes
-    # The weights of the enrolled `members` by node id, under the parameters `given`. Version 1 ranks them by stake into
-    # three bands of fixed weights. Version 2 weighs in proportion to stake, which is what None tells the caller.
-    vote_weights=lambda given, members: register_of(members).weights if given["voting_version"] == 1 else None,
-    # With the quorum q, (2q - 1) / 3 of the weight may be Byzantine (the parameter `faults`): a ninth for q = 2/3.
-    # Simulations check their scenarios against this bound, and word their message with the three strings.
+    # For the simulator: the weights of the enrolled `members` by node id. None means "in proportion to stake".
+    vote_weights=lambda parameters, members: (
+        register_of(members).weights if parameters["voting_version"] == 1 else None
+    ),
+    # The fault tolerance against which simulations check their Byzantine nodes; the strings word the error message. It
+    # is fixed at the value for the quorum q = 2/3: the parameter `faults` defaults to (2q - 1) / 3, which is 1/9.
     claim=at_most_one_in(9, "voters", "a ninth of the weight", "with a quorum of two thirds (raclette docs ballot)"),
     proposer=_miner,
     election=_votes,
-    # The same weights for display, and never None. `state` is the engine's status, where "by_stake" means version 2.
-    election_weights=lambda state, members: register_of(members, by_stake=state["by_stake"]).weights,
+    # For the explorer, which needs numbers in both versions. The engine's `status` has "by_stake" true in version 2.
+    election_weights=lambda status, members: register_of(members, by_stake=status["by_stake"]).weights,
     election_rules=election_rules,  # describes the steps of an election in words
     # (CPU seconds, exponent): simulating n nodes in `raclette lab compare` takes about 3.0 * (n / 10) ** 3 seconds.
     effort=(3.0, 3),
-    # Parameters for the conformance test (one set per run) and for the model checker. Short waits bring blocks soon.
+    # Parameters for the conformance test (`exam`, one set per run) and the model checker (`explore`). Both use the
+    # variant with final blocks. Their waits are far below the defaults, so that blocks come soon.
     exam=[{"quorum": "2/3", "window_ms": 300, "claim_bound_ms": 100, "round_ms": 200}],
     explore={
         "quorum": "2/3",

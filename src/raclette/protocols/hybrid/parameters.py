@@ -2,16 +2,20 @@
 
 Hybrid consensus lets anyone join by mining, yet finalises at the speed of a BFT protocol. It has two chains: the slow
 proof-of-work *snail chain* elects committees, and each committee orders the *log* of transactions for one term, called
-a *day* whatever its length. The parameters follow the course of a day:
+a *day* whatever its length. A committee's *seats* (votes) go to the miners of recent snail blocks, or of *fruits*:
+easier proofs of work that snail blocks include. The members order log blocks with the BFT protocol `inner`, and then
+sign each result. Signatures of a third of the seats are that block's *proof*: they include an honest member's, as long
+as an attacker has fewer seats. Miners *record* proofs in snail blocks.
 
-1. Every `election_interval` snail blocks, `committee_size` *seats* (votes) go to the miners of recent snail blocks, or
-   of *fruits*, which are easier proofs of work. Without a fixed interval, members that see no progress can bring the
-   election forward by *complaining* on the snail chain.
-2. Once the election is `stable_depth` deep, the old committee hands over.
-3. The new committee runs the protocol `inner`. Signatures of a third of its seats are the *proof* that a log block is
-   final, so an attacker must win fewer. Snail blocks record such proofs.
-4. If a committee has not handed over `patience` blocks after it should, its day is *cut*: the members stop signing.
-   After `patience` more, the day is *closed* at the last log block whose proof is recorded.
+A day ends as follows, counted in snail blocks from the election of the next committee:
+
+- At `stable_depth`, the election is assumed irreversible, and the old committee should hand over.
+- At `stable_depth + patience`, a day that has not ended is *cut*: its members stop signing.
+- At `stable_depth + 2 * patience`, the day is *closed*: the next committee continues from the last recorded proof.
+
+With too little `patience`, an attacker can mine all blocks from cut to closing and omit proofs, so that final log
+blocks are lost. With too much, a dead committee stalls the log longer. A node that sees fewer than `patience` snail
+blocks in `3 * patience` block intervals may have missed a cut, and also stops signing until it has caught up (HYB-18).
 
 The fields' defaults are small and unsafe, but existing chains rely on them. `written_out` gives a new genesis safer
 values, and `cautions` warns of unsafe ones.
@@ -38,12 +42,11 @@ from raclette.protocols.probabilities import by_blocks, by_lot, by_reorganisatio
 # that withholds blocks, wins a third of these 128 seats in one election of 10**8. With 8 seats it would do so in 7 of
 # 100. A larger committee would send too many votes per block.
 SEATS = VALIDATORS_MAX
-# Snail blocks between elections. It equals the length of a day under the fields' defaults.
+# Snail blocks between elections. Without a fixed interval, a day would last as many blocks as there are seats.
 ELECTION_INTERVAL = 8
 # A tenth of the hash power replaces a block this deep with a chance of 2e-10; at depth 4 the chance is 1 in 170.
 STABLE_DEPTH = 20
-# Snail blocks from a day's cut to its closing. An attacker that mines all of them can omit the proofs of final log
-# blocks, so that the day is closed below them. That is as hard as replacing as many blocks, hence the same value.
+# Mining all blocks from a cut to its closing is as hard as replacing as many blocks, hence the same value.
 PATIENCE = STABLE_DEPTH
 # Attacker share that a new genesis tolerates, and the failure probability per election above which we warn.
 ATTACKER = Fraction(1, 10)
@@ -60,8 +63,10 @@ _SAFER_IF_GREATER = (
     "half_life_s",
     "block_interval_s",
 )
+# A greater `future_limit_s` lets an attacker post-date its blocks further, which lowers their difficulty. A greater
+# `timeout_ms` delays repeated signatures, so that a proof is more likely to miss the closing.
 _SAFER_IF_LESS = ("block_interval_s", "future_limit_s", "timeout_ms")
-# `stable_depth` and `patience` are capped at this when that chance is computed, since the time grows with their cube.
+# `stable_depth` and `patience` are capped at this when that chance is computed, since the work grows with their cube.
 # The cap can only overstate the chance.
 _DEPTH_COMPUTED_MAX = 40
 # Genesis files without `inner` rely on this value, so it does not follow the default protocol of new networks.
@@ -110,20 +115,20 @@ class Parameters(ProtocolParameters):
         0,
         ge=0,
         le=10_000,
-        description="Fixed snail blocks between elections; 0: committee_size, or fewer after complaints.",
+        description="Snail blocks between elections. With 0, an election comes after committee_size blocks, or as "
+        "soon as a third of the seats complain (see complain_ms).",
     )
     # The paper's lambda. After a deeper reorganisation, nodes may follow two different committees for the same day.
     stable_depth: int = Field(4, ge=2, le=10_000, description="Depth at which a snail block counts as stable.")
-    # This has a second use (HYB-18): a node that sees fewer than `patience` snail blocks in 3 * `patience` block
-    # intervals may have missed a cut, and stops signing. With a small value, bad luck in mining causes such pauses.
+    # The module's docstring has the timeline.
     patience: int = Field(
         8,
         ge=1,
         le=10_000,
         description="Snail blocks in which a committee must end its day; miners get as many more to record its blocks.",
     )
-    # Nodes with and without this rule cannot mix. Members do not sign a block that a descendant's proof has finalised,
-    # so a node without the rule would wait forever for that block's own proof.
+    # A committee may go offline when log block 9 has a proof, but block 8 has too few signatures. With this rule, the
+    # recorded proof of 9 finalises 8 too (HYB-25). Without it, the log waits for the members to return and sign 8.
     ancestor_proofs: bool = Field(
         False, description="Whether a proof that the snail chain records also finalises the unproved blocks below it."
     )
@@ -137,7 +142,8 @@ class Parameters(ProtocolParameters):
         "equal",
         description="Chance of a fruit to give its finder a seat: the same for each, or in proportion to its work.",
     )
-    # Each fruit points to an earlier snail block, and expires this many blocks after it. This limits hoarding.
+    # Each fruit names an earlier snail block and has its difficulty. Expiry keeps a miner from hoarding many fruits for
+    # one election. The default is the default `stable_depth` times 17, the FruitChains paper's `fruits.RECENCY`.
     freshness: int = Field(
         68, ge=2, le=FRESHNESS_MAX, description="A fruit expires this many snail blocks after the one it names."
     )
@@ -174,7 +180,8 @@ class Parameters(ProtocolParameters):
 
     @model_validator(mode="after")
     def _fruits_can_be_fresh(self) -> "Parameters":
-        # A fruit points `stable_depth` blocks back, so a shorter window would leave no fruits to elect from.
+        # A new fruit names a block that is already `stable_depth` deep, which uses up that much of its `freshness`. The
+        # factor 2 leaves miners at least as many blocks again to include the fruit.
         if self.fruits and self.freshness < 2 * self.stable_depth:
             raise ValueError(
                 f"freshness {self.freshness} is less than twice stable_depth {self.stable_depth}; "
@@ -203,7 +210,7 @@ class Parameters(ProtocolParameters):
         if "complain_ms" in chosen:
             del defaults["election_interval"]  # the two exclude each other
         elif isinstance(size, int) and size >= 1:
-            defaults["election_interval"] = min(size, ELECTION_INTERVAL)
+            defaults["election_interval"] = min(size, ELECTION_INTERVAL)  # at most the length of a day with interval 0
         if not chosen.get("fruits"):
             del defaults["fruit_lots"]
         freshness = chosen.get("freshness")
@@ -258,6 +265,7 @@ class Parameters(ProtocolParameters):
 
     def _cautions_of_sizes(self) -> Iterator[str]:
         """Warn if `committee_size`, `stable_depth` or `patience` alone lets an attack succeed too often."""
+        # The values of a new genesis, and greater ones, are known to be safe and need no computation.
         if self.committee_size < SEATS and (chance := self.captured(ATTACKER)) > CHANCE_MAX:
             yield (
                 f"committee_size {self.committee_size}: an attacker with a tenth of the hash power wins a third of the "
@@ -286,6 +294,7 @@ class Parameters(ProtocolParameters):
         if not names or not self.election_interval:  # a missing interval has a warning of its own
             return
         capped = {name: min(getattr(self, name), _DEPTH_COMPUTED_MAX) for name in ("stable_depth", "patience")}
+        # `total_per_year` validates these again, with a dummy validator; `complain_ms` would clash with the interval.
         values = self.model_dump(exclude={"validators", "complain_ms"}) | capped
         chance = total_per_year(float(ATTACKER), **values)
         if chance > YEARLY_CHANCE_MAX:
@@ -300,8 +309,9 @@ class Parameters(ProtocolParameters):
         """Return the probability that this share of the hash power wins a third of the seats in an election."""
         third = (self.committee_size + 2) // 3  # rounded up
         if self.fruits:
-            # Seats are independent draws (`by_lot`) from the fruits of the last 10 * `freshness` blocks. An attacker
-            # can add hoarded fruits of `freshness` earlier blocks, a tenth of that span. This bounds its share then.
+            # Seats are independent draws (`by_lot`) from the fruits of 10 windows of `freshness` blocks; 10 is
+            # `snail_chain.SEGMENT_WINDOWS`. An attacker can add the fruits that it hoarded during one earlier window.
+            # Its share is then 11 * share / (10 + share), which is at most:
             share_with_hoard = share + share * (1 - share) / 10
             return by_lot(share_with_hoard, self.committee_size, third)
         # The chance that a selfish miner makes a third of `committee_size` consecutive blocks.

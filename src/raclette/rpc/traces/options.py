@@ -1,6 +1,14 @@
 """Parsers that turn the options of geth's `debug_trace*` methods into tracers. They raise ValueError.
 
-Each `Kind` at the end is an RPC parameter type: its name, its text in the reference, its parser and an example.
+These JSON-RPC methods execute a transaction again and report what it did. A `Tracer` is a function that executes one
+transaction and returns that report as encoded JSON. The client selects it with an object in one of two forms:
+
+    {"tracer": "callTracer", "tracerConfig": {"withLog": true}}    a named tracer, with nested options
+    {"enableMemory": true, "limit": 100}                           the opcode logger, with options at the top level
+
+`read_object(value, names)` returns a dictionary of only those keys, matched in any letter case, so several parsers can
+each pick their keys from one object. Unknown keys are ignored, as in geth. An option that is null, false, 0 or empty
+counts as omitted, except for `txIndex`.
 """
 
 from collections.abc import Mapping, Sequence
@@ -15,14 +23,15 @@ from raclette.rpc.traces.replay import Tracer
 from raclette.rpc.traces.steps import StepOptions, step_tracer
 from raclette.rpc.traces.touched import PrestateOptions, state_tracer
 
+# geth's names of the tracers; the text of `TRACER` below says what each returns.
 CALLS, STATE, FLAT, SELECTORS = "callTracer", "prestateTracer", "flatCallTracer", "4byteTracer"
-# The default tracer, which logs every opcode.
+# The opcode logger with its defaults, for requests that have no options.
 OPCODE_TRACER: Tracer = step_tracer(StepOptions())
 
 
 def _read_flags(options: Any, names: Sequence[str]) -> list[bool]:
-    """Read the named booleans, false by default. Other fields are ignored, as in geth."""
-    options = read_object(options, names)  # keeps only these keys, which match in any letter case
+    """Return the boolean options `names` of a JSON object, in that order; an omitted one is false."""
+    options = read_object(options, names)
     flags = []
     for name in names:
         try:
@@ -34,11 +43,13 @@ def _read_flags(options: Any, names: Sequence[str]) -> list[bool]:
 
 def read_tracer(value: Any) -> Tracer:
     """Build a tracer from `tracer` and `tracerConfig`, or from the options of the opcode logger."""
+    # Only the opcode logger uses these flags, but an invalid one is an error with any tracer.
     no_stack, no_storage, memory, return_data = _read_flags(
         value, ("disableStack", "disableStorage", "enableMemory", "enableReturnData")
     )
-    value = read_object(value, ("tracer", "tracerConfig", "limit"))
-    name, options = value.get("tracer") or "", value.get("tracerConfig") or {}
+    fields = read_object(value, ("tracer", "tracerConfig", "limit"))
+    name = fields.get("tracer") or ""
+    options = fields.get("tracerConfig") or {}
     if name == CALLS:
         only_top, with_logs = _read_flags(options, ("onlyTopCall", "withLog"))
         return call_tracer(only_top=only_top, with_logs=with_logs)
@@ -50,10 +61,11 @@ def read_tracer(value: Any) -> Tracer:
             PrestateOptions(changes=diff_mode, code=not no_code, storage=not no_slots, empty=include_empty)
         )
     if name == FLAT:
+        # The flat list is the format of Parity, another Ethereum client. `parity_errors` selects its error texts too.
         parity_errors, precompiles = _read_flags(options, ("convertParityErrors", "includePrecompiles"))
         return flat_call_tracer(precompiles=precompiles, parity_errors=parity_errors)
     if name == SELECTORS:
-        return selector_tracer
+        return selector_tracer  # already a `Tracer`, since it has no options
     if name:
         accepted = ", ".join(f'"{each}"' for each in (CALLS, STATE, FLAT, SELECTORS))
         raise ValueError(f"tracer: {name!r:.80} is not known here; accepted: {accepted}, or none")
@@ -63,29 +75,34 @@ def read_tracer(value: Any) -> Tracer:
             storage=not no_storage,
             memory=memory,
             returned=return_data,
-            limit=read_count(value.get("limit") or 0),
+            limit=read_count(fields.get("limit") or 0),  # the most opcodes to log; 0: no limit
         )
     )
 
 
 class CallOptions(NamedTuple):
-    """Options of `debug_traceCall`: tracer and overrides. The call runs before the transaction at index `place`."""
+    """Options of `debug_traceCall`, which traces a hypothetical call on a block's state and stores nothing."""
 
     tracer: Tracer = OPCODE_TRACER
+    # `stateOverrides`: by address, the balance, code, storage and so on that the call sees instead of the real ones.
     accounts: Mapping[bytes, AccountOverride] = {}
+    # `blockOverrides`: likewise for the block's number, time and so on. The keys are fields of `SimulatedContext`.
     block: Mapping[str, Any] = {}
+    # `txIndex`: the call runs just before the block's transaction with this index. None: after the whole block.
     place: int | None = None
 
 
 def read_call_options(value: Any) -> CallOptions:
     """Read the options of `read_tracer` plus `stateOverrides`, `blockOverrides` and `txIndex`."""
     tracer = read_tracer(value)
-    value = read_object(value, ("stateOverrides", "blockOverrides", "txIndex"))
-    accounts, block = value.get("stateOverrides") or {}, value.get("blockOverrides") or {}
-    index = None if value.get("txIndex") is None else read_count(value["txIndex"])
-    return CallOptions(tracer, read_accounts(accounts), read_block_fields(block), index)
+    fields = read_object(value, ("stateOverrides", "blockOverrides", "txIndex"))
+    index = None if fields.get("txIndex") is None else read_count(fields["txIndex"])
+    accounts = read_accounts(fields.get("stateOverrides") or {})
+    block = read_block_fields(fields.get("blockOverrides") or {})
+    return CallOptions(tracer, accounts, block, place=index)
 
 
+# The parameter types that the RPC methods declare: Kind(name, text in the reference, parser, example).
 TRACER = Kind(
     "tracer",
     f'An object. `{{"tracer": "{CALLS}"}}` returns the call tree, with `onlyTopCall` and `withLog` in `tracerConfig`; '
