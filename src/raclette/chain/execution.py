@@ -1,8 +1,12 @@
 """Block execution: building a block from candidates, and validating a received one.
 
-`Chain` calls this module; the *ledger* runs the transactions, and the consensus *engine* chooses the fields of a
-*draft*. The parent's state comes in two forms: a *layer* for reading values, and a *trie* for computing the next state
-root. Both build on the *base*, the block whose state is on disk. The *roll* is the on-chain validator registry.
+A header commits to the results of its transactions: state root, receipts and gas. A proposer computes them with
+`build`. A receiver calls `check_form` and then `execute`, which computes them again and compares. Either way, `Chain`
+gets an `Outcome` to store. The *ledger* is the application that runs transactions, and the *engine* is the consensus
+protocol.
+
+The caller passes the parent's state in two forms: a `layer` for reading values, and a Merkle `trie` for computing the
+next state root. Both are in-memory changes on top of the *base*, the block whose state is on disk.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -28,9 +32,12 @@ from raclette.primitives.hashing import ZERO_HASH
 class DraftLike(Protocol):
     """The block fields that the engine chooses (`raclette.engine.contract.Draft`).
 
-    `transactions_max` limits the block (0: no extra limit). A non-zero `sample` draws that many mempool transactions
-    with `sample_seed`. `transactions`, if not None, were ordered by consensus and replace the mempool; `proposers` says
-    which replica proposed each.
+    `timestamp`, `beneficiary`, `difficulty`, `extra_data`, `mix_hash` and `nonce` are copied into the header.
+    `transactions_max` limits the block (0: no extra limit). `Chain` uses the rest to select candidates for `build`:
+
+    - `transactions`, if not None, were ordered by consensus and replace the mempool. `proposers` says which replica
+      proposed each, so that the replicas get equal shares of a full block.
+    - Otherwise a non-zero `sample` draws that many mempool transactions at random, with `sample_seed`.
     """
 
     @property
@@ -59,12 +66,12 @@ class DraftLike(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """An executed block with its state changes. `trie` is None if the base has moved since the execution."""
+    """An executed block with its results."""
 
     block: Block
-    executed: Executed
+    executed: Executed  # the header with the receipts and decoded transactions
     changes: Changes
-    trie: StateTrie | None
+    trie: StateTrie | None  # the state after the block; `Chain` drops it from cached outcomes when the base moves
     reward: Reward
 
 
@@ -75,10 +82,11 @@ class Executor:
         self._ledger = ledger
         # The methods that a ledger may omit, with defaults.
         self._ledger_hooks = optional_members(ledger)
-        self.decode = decode
+        self.decode = decode  # parses a raw transaction and verifies its sender; raises Refused
         self._limits = limits
         self._paths = PathCache()  # saves hashing a state key again
-        # Returns the hash of a block's ancestor at a height; set by the chain.
+        # (block hash, number) -> the hash of that block's ancestor with this number, for transactions to read. The
+        # chain replaces this placeholder when it is constructed.
         self.hash_before: Callable[[bytes, int], bytes] = lambda block_hash, number: ZERO_HASH
 
     def build(
@@ -104,6 +112,7 @@ class Executor:
             own_part(reward),  # the beneficiary's part; `pay_others` below pays the rest
             parent.hash,
             partial(self.hash_before, parent.hash),
+            # Every replica builds an ordered block itself, so the ledger must omit nothing by a local policy.
             is_ordered=draft.transactions is not None,
         )
         # The journal collects the block's writes. Without `strict`, the ledger skips invalid transactions.
@@ -115,7 +124,7 @@ class Executor:
         # Find a transaction that removes the last stake, and execute the block again without it.
         while keeps_stake and not has_stake(self._ledger, journal):
             if (culprit := ending_transaction(self._ledger, context, layer, result.included)) is None:
-                break
+                break  # no transaction is to blame
             journal, others = StateJournal(layer), [tx for tx in result.included if tx is not culprit]
             result = self._ledger.execute(context, others, journal, strict=False)
             refused = [*refused, (culprit, LAST_STAKE), *result.refused]
@@ -140,7 +149,7 @@ class Executor:
             mix_hash=draft.mix_hash,
             nonce=draft.nonce,
             base_fee=context.base_fee,
-            # The number of header fields from Ethereum's forks after London.
+            # Ethereum's forks after London append header fields; `later` is how many of them this block has.
             later=self._ledger_hooks.later_fields(context.number, draft.timestamp),
             blob_gas=self._ledger_hooks.blob_gas_of(result.included),
         )
@@ -149,7 +158,10 @@ class Executor:
         return Outcome(block, executed, changes, new_trie, reward), refused
 
     def within_limits(self, candidates: Iterable[Transaction], wanted: int) -> Iterator[Transaction]:
-        """Yield candidates up to the block limits and at most `wanted` (0: no extra limit)."""
+        """Yield the longest prefix of `candidates` within the block limits, and at most `wanted` (0: no extra limit).
+
+        Candidates that the ledger then rejects count against the limits too.
+        """
         count_max = min(wanted or self._limits.transactions_max, self._limits.transactions_max)
         size = 0
         for count, transaction in enumerate(candidates):
@@ -199,6 +211,7 @@ class Executor:
         transactions = self.decode_all(block)
         context = BlockContext.of(header, partial(self.hash_before, header.parent_hash), own_part(reward))
         journal = StateJournal(layer)
+        # With `strict`, one invalid transaction raises InvalidBlock.
         result = self._ledger.execute(context, transactions, journal, strict=True)
         pay_others(self._ledger, context, reward, journal)
         if result.gas_used != header.gas_used:

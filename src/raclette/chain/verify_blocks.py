@@ -1,13 +1,15 @@
 """Consistency check of the stored blocks, in ranges that separate processes can verify.
 
-A range begins at the canonical row of its highest block and follows the parent hashes down. Each block's parent hash is
-compared with the canonical row below it, so each range confirms the starting point of the next. The ranges do not
-collect hashes, but only count the rows that they read. A table is searched for stray rows only if its size differs from
-that count.
+The check reports missing or wrong rows, and *stray* ones, which belong to no block. HEADERS, BODIES and RECEIPTS are
+keyed by block hash. CANONICAL maps a number to the hash of the block on the head's branch. INDEX locates transactions.
 
-A *canonical row* maps a number to the hash of the block on the head's branch. The *base* is the block whose state is on
-disk; the *tree* lists the blocks above it and all *side* blocks, which are off the head's branch. A pruned store has
-bodies from number `FirstKept.block` on and headers from `FirstKept.header` on. Below that it keeps block 0 and the
+1. Walk down the head's branch in ranges. For example, the range 511..256 starts at canonical row 511, follows the
+   parent hashes, and compares them with rows 510..255. It thereby confirms the starting point of the next range.
+2. Look for stray rows. The ranges return only counts of the rows that they read, not their keys. A table is searched
+   only if its size differs from the expected count.
+
+The *base* is the block whose state is on disk. The *tree* lists the blocks above it and all *side* blocks, which are
+off the head's branch. Pruning deletes old bodies and receipts, and perhaps headers too. It spares block 0 and the
 *anchors*, the headers after which the validator set changed.
 """
 
@@ -37,11 +39,11 @@ def problem(table: Table, key: bytes, what: str) -> str:
 
 @dataclass
 class RangeReport:
-    """The problems of a range of blocks, and its row count by table. `is_linked` is False if its branch breaks off."""
+    """The problems of a range of blocks, and how many of its rows were read from each table."""
 
     problems: list[str] = field(default_factory=list)
     rows: Counter[Table] = field(default_factory=Counter)
-    is_linked: bool = True
+    is_linked: bool = True  # False after a header that is missing, damaged or has the wrong number
 
 
 VerifyRange = Callable[[range], RangeReport]
@@ -72,7 +74,8 @@ class CheckPlan:
     verify_ranges: Callable[[VerifyRange, range], Reports] = verify_in_turn
     # Receives the name of a stage, its finished blocks and their total; None if that is unknown.
     progress: Callable[[str, int, int | None], None] = lambda stage, done, total: None
-    # Upper bounds of the tables' numbers of rows. A table without one is counted.
+    # Upper bounds of the tables' numbers of rows. A bound that equals the expected count rules out stray rows without a
+    # scan. A table without a bound is counted.
     rows_max: Mapping[Table, int] = field(default_factory=dict)
 
 
@@ -85,6 +88,7 @@ class BlockCheck:
     def __init__(self, archive: Archive, genesis: Header, head: Header, base: Base, plan: CheckPlan) -> None:
         self._archive, self._store, self._plan = archive, archive.store, plan
         self._genesis, self._head, self._base = genesis, head, base
+        # Bodies are kept from number `_kept.block` on, and headers from `_kept.header` on; 0 if none was pruned.
         self._kept = read_kept(archive.store)
         # The number of the lowest block that the ranges cover.
         self._lowest = min(head.number, max(genesis.number, self._kept.header))
@@ -92,6 +96,7 @@ class BlockCheck:
     def verify(self) -> Generator[str, None, bool]:
         """Yield the problems of all blocks. Return False if the head's branch breaks off, which ends the check."""
         head, plan, row_counts = self._head, self._plan, Counter[Table]()
+        # `scan(table, start, end)` yields (key, value) in key order, which for `number_key` is numeric order.
         for key, _ in self._store.scan(Table.CANONICAL, number_key(head.number + 1)):
             yield problem(Table.CANONICAL, key, f"lists a block above the head, which is block {head.number}")
         yield from self._verify_canonical(head.number, head.hash)
@@ -106,6 +111,7 @@ class BlockCheck:
         if self._kept.header:  # headers are pruned, so the ranges covered neither block 0 nor the anchors
             yield from self._verify_blocks([self._genesis], row_counts)
             yield from self._verify_anchors(row_counts)
+        # The last final block must be canonical and unpruned. A missing row gives b"", which matches no block.
         if not self._is_kept_canonical(Table.BODIES, self._store.get(Table.META, FINALIZED_KEY) or b""):
             yield problem(Table.META, FINALIZED_KEY, "the final block is not on the head's branch")
         yield from self._verify_side_rows(row_counts)
@@ -120,6 +126,7 @@ class BlockCheck:
                 headers.append(header)
                 if header.number > self._lowest:
                     report.problems += self._verify_canonical(header.number - 1, header.parent_hash)
+                # This is the lowest header, which must be genesis unless headers were pruned.
                 elif not self._kept.header and header.hash != self._genesis.hash:
                     what = "the head's branch does not begin with the genesis block"
                     report.problems.append(problem(Table.HEADERS, header.hash, what))
@@ -182,6 +189,7 @@ class BlockCheck:
                 base.need_undo(header)
         except StoreDamaged as damage:
             yield damage.what
+        # In a damaged store the two lists may differ in length, hence `strict=False`.
         if transactions and receipts:
             yield from self._plan.inspect_body(header.number, zip(transactions, receipts, strict=False))
 
@@ -221,6 +229,7 @@ class BlockCheck:
         A transaction's row maps its hash to the block's hash and its position. Keys of other lengths belong to the
         address index.
         """
+        # Only a surplus matters here: `_verify_body` has reported missing rows.
         if sum(len(key) == HASH_BYTES for key, _ in self._store.scan(Table.INDEX)) <= count:
             return
         for key, value in self._store.scan(Table.INDEX):
@@ -235,7 +244,7 @@ class BlockCheck:
                 yield problem(Table.INDEX, key, "no such transaction")
 
     def _is_kept_canonical(self, table: Table, block_hash: bytes) -> bool:
-        """Return whether the hash is of a canonical block whose row in `table` is kept."""
+        """Return whether the hash is of a canonical block whose row in `table` should exist, given the pruning."""
         try:
             header = self._archive.need_header(block_hash)
         except StoreDamaged:
@@ -247,4 +256,5 @@ class BlockCheck:
         )
 
     def _is_pruned(self, header: Header) -> bool:
+        """Return whether pruning has deleted the block's body and receipts."""
         return 0 < header.number < self._kept.block

@@ -1,5 +1,10 @@
 """Structured logging to standard error, as console text, sentences or JSON lines.
 
+Each component logs through its own `Logger`, and the program calls `set_up_logs` to configure structlog. An *event* is
+the dictionary of one log call, with its name under the key "event". It passes through a list of *processors*, each
+called as (logger, method, event), where `method` is the name of the log call, such as "info". One of them, the
+*renderer*, turns it into text: JSON, `key=value` pairs, or prose (`as_sentence`, which omits routine events).
+
 A JSON log also takes the records of Python's `logging` (RPC server, explorer, asyncio, libraries), warnings and
 uncaught exceptions of threads, so that every line is JSON.
 
@@ -36,6 +41,7 @@ def _add_former_keys(logger: Any, method: str, event: structlog.typing.EventDict
 
 
 def _to_json(value: Any, default: Any = None, **_: Any) -> str:
+    """Serialise an event. structlog passes options of `json.dumps`; they are ignored, `default` included."""
     try:
         return orjson.dumps(value, default=_json_fallback).decode()
     except TypeError:  # a lone surrogate, or an integer beyond 64 bits
@@ -47,8 +53,9 @@ def _json_fallback(value: Any) -> str:
 
 
 class PlainText:
-    """Renderer of structlog's colourless format, five times as fast. Multi-line events are left to structlog."""
+    """Renderer that reproduces structlog's colourless console format, five times as fast."""
 
+    # Keys that structlog does not print as `key=value`. An event with any of them goes to `_full_renderer`.
     _SPECIAL_KEYS = frozenset({"stack", "exception", "exc_info", "logger", "logger_name"})
     _NEEDS_QUOTES = frozenset(" \t=\r\n\"'")
 
@@ -58,6 +65,7 @@ class PlainText:
     def __call__(self, logger: Any, method: str, event: structlog.typing.EventDict) -> str:
         if not self._SPECIAL_KEYS.isdisjoint(event):
             return self._full_renderer(logger, method, event)
+        # The widths are those of structlog's columns.
         line = f"{event.pop('timestamp')} [{event.pop('level'):<9}] {event.pop('event')!s:<30}"
         for key in sorted(event):
             value = event[key]
@@ -78,7 +86,7 @@ def _is_journal(stream: TextIO) -> bool:
 def _for_journal(logger: Any, method: str, text: Any) -> str:
     """Prefix each line with its priority for `journalctl -p`. Drop a plain line's timestamp: the journal has one."""
     prefix = f"<{_SYSLOG_PRIORITIES.get(method, _SYSLOG_PRIORITIES['error'])}>"
-    # A JSON line begins with "{". In a plain line, the first word is the timestamp.
+    # This runs after the renderer, so `text` is a string: JSON, or a plain line whose first word is the timestamp.
     body = text if text.startswith("{") else text.partition(" ")[2]
     return prefix + str(body).replace("\n", "\n" + prefix)
 
@@ -88,11 +96,11 @@ class LossyStream:
 
     def __init__(self, stream: TextIO, *, is_json: bool = False) -> None:
         self._stream = stream
-        self._is_json = is_json
+        self._is_json = is_json  # the format of the notice about lost lines
         self._lost_lines = 0
 
     def write(self, text: str) -> None:
-        """Write one line, or count it as lost."""
+        """Report any lines lost since the last report; then write this line, or count it as lost."""
         try:
             if self._lost_lines:
                 notice = f"{self._lost_lines} lines of this log could not be written"
@@ -112,14 +120,15 @@ class LossyStream:
 class Logger:
     """A component's logger. It follows structlog's configuration; without one, warnings go to standard error.
 
-    A program that embeds a node thus needs no configuration, and its own is never changed.
+    A program that embeds a node thus need not configure structlog, and if it does, its configuration is left alone.
     """
 
     def __init__(self, component: str) -> None:
         self._component = component
-        self._configured = structlog.get_logger(component=component)
+        self._configured = structlog.get_logger(component=component)  # a lazy proxy, usable before configuration
 
     def __getattr__(self, method: str) -> Any:
+        """Return a log method such as `info`. Decide at each use, since a logger may predate the configuration."""
         if structlog.is_configured():
             return getattr(self._configured, method)
         output = structlog.WriteLogger(cast(TextIO, _STANDARD_ERROR))
@@ -139,7 +148,7 @@ class _StandardError:
 
 
 _STANDARD_ERROR = _StandardError()
-# A logger class that drops all below a warning. `as_sentence` renders an event as prose for people.
+# `Logger`'s fallback: a class that drops all below a warning. It takes (output, processors, fields of every event).
 _WARNINGS_ONLY: Any = structlog.make_filtering_bound_logger(logging.WARNING)
 _DEFAULT_PROCESSORS = (structlog.processors.add_log_level, structlog.processors.format_exc_info, as_sentence)
 
@@ -199,6 +208,7 @@ def set_up_logs(
         cache_logger_on_first_use=True,
     )
     if style == "json":
+        # By default, each of these four process-wide hooks prints plain text to standard error.
         logging.lastResort = _Forwarder(logging.WARNING)
         warnings.showwarning = _log_warning
         threading.excepthook = _log_uncaught
@@ -206,7 +216,7 @@ def set_up_logs(
 
 
 class _Forwarder(logging.Handler):
-    """Handler that passes records to structlog. As `lastResort` it leaves a program's own handlers in charge."""
+    """Handler that passes records to structlog. As `lastResort`, it gets only those that have no other handler."""
 
     def emit(self, record: logging.LogRecord) -> None:
         level = logging.WARNING if record.levelno < logging.ERROR else logging.ERROR
@@ -225,6 +235,7 @@ def _log_warning(
 
 
 def _log_uncaught(uncaught: Any) -> None:
+    """Log the argument of `threading.excepthook` or `sys.unraisablehook`; both have `exc_type` and `exc_value`."""
     if uncaught.exc_type is not SystemExit:
         structlog.get_logger().error("uncaught-exception", exc_info=uncaught.exc_value)
 

@@ -1,11 +1,16 @@
 """Messages between nodes and their protobuf encoding (`wire.proto` is the protocol document).
 
-A *frame* is one encoded message. The *gate* (`gate.py`) decodes and verifies received frames into the tuples below. It
-checks the length of every repeated field before it reads the elements.
+A *frame* is one encoded message. Senders call the `encode_*` functions. Decoding is in `gate.py` (the *gate*), which
+verifies received frames with `parse`, `bounded`, `hashes` and the limits here, and yields the tuples below. The
+traffic:
 
-A block travels with a *compact body*: a *short id* (hash prefix) for each transaction, which the receiver looks up in
-its mempool. Gossip is Plumtree: IHAVE announces ids, GRAFT requests items, and PRUNE stops pushes over a link. TERM-n
-are rules of spec/terms.md.
+- Sync: a `Status` advertises a chain, and a node that is behind requests headers and then bodies.
+- Consensus: opaque payloads of the *engine* (the consensus protocol), sent directly or, if `public`, by gossip. A block
+  in one has a *compact body*, `short_ids`: the first 8 bytes of each transaction's hash, concatenated. The receiver
+  looks them up in its mempool, and requests the rest with `GetBlockTransactions`.
+- Gossip, by Plumtree: IHAVE announces ids, GRAFT requests items, and PRUNE stops pushes over a link.
+
+TERM-n are rules of spec/terms.md.
 """
 
 from collections.abc import Iterable, Sequence
@@ -42,10 +47,11 @@ ANSWERS = {
     for name in ("headers", "bodies", "block_transactions")
 }
 
-# Payload size -> the bytes that precede a payload of that size in the frame of a vote. With these, votes bypass
-# protobuf, which allocates a memory arena for each message. Most frames are votes. Other sizes go through protobuf.
+# A fast path for votes, which are most frames; protobuf would allocate a memory arena for each. The frame of a direct
+# consensus message without a body is a prefix (tags and lengths) that depends only on the payload's size, followed by
+# the payload. This table maps size to prefix, cut from a dummy frame. Sizes outside its range go through protobuf.
 _PREFIXES = {size: Frame(engine={"payload": bytes(size)}).SerializeToString()[:-size] for size in range(64, 256)}
-_PREFIX_BY_FRAME_SIZE = {len(prefix) + size: prefix for size, prefix in _PREFIXES.items()}
+_PREFIX_BY_FRAME_SIZE = {len(prefix) + size: prefix for size, prefix in _PREFIXES.items()}  # for decoding
 
 _VERBS = {Verb.IHAVE: PbAnnouncement.IHAVE, Verb.GRAFT: PbAnnouncement.GRAFT, Verb.PRUNE: PbAnnouncement.PRUNE}
 
@@ -64,7 +70,8 @@ class Neighbours(NamedTuple):
 class Status(NamedTuple):
     """A peer's unverified report of its chain.
 
-    It has `neighbours` only if some validators lack a link with each other, so that their votes must be relayed.
+    `neighbours` lets a node relay votes between two validators that lack a link with each other. It is sent only where
+    links are lacking and when it has changed, so None means no news.
     """
 
     head_hash: bytes
@@ -77,7 +84,7 @@ class Status(NamedTuple):
     first: int = 0
     # The sender signs no consensus message (TERM-57).
     silent: bool = False
-    # The time since the sender last knew its chain to be up to date (`health.assurance`); None if not reported.
+    # The time since the sender last knew its chain to be up to date; `NO_EVIDENCE_MS` if never, None if not reported.
     evidence_age_ms: int | None = None
 
 
@@ -171,12 +178,12 @@ def encode_engine(payload: bytes, short_ids: bytes | None, *, public: bool) -> b
     envelope.payload = payload
     if short_ids is not None:
         envelope.body.short_ids = short_ids
-        envelope.body.SetInParent()
+        envelope.body.SetInParent()  # an empty block's body must differ from no body
     return frame.SerializeToString()
 
 
 def short_payload(frame: bytes) -> bytes:
-    """Return the payload of a short, direct consensus message without a body; empty for any other frame."""
+    """Invert the fast path of `encode_engine`. Return b"" for any other frame, which needs `parse`."""
     prefix = _PREFIX_BY_FRAME_SIZE.get(len(frame))
     return frame[len(prefix) :] if prefix and frame.startswith(prefix) else b""
 
@@ -199,12 +206,16 @@ def encode_announcement(verb: Verb, topic: Topic, ids: Sequence[bytes], sizes: S
 
 
 def encode_gone(topic: Topic, ids: Sequence[bytes]) -> bytes:
-    """Encode a refusal. Older releases read it as an announcement of nothing."""
+    """Encode `Gone`, as an IHAVE (the default verb) without ids, so that older releases ignore it."""
     return Frame(announcement={"topic": topic.value, "gone": ids}).SerializeToString()
 
 
 def encode_get_headers(ask: GetHeaders) -> bytes:
-    """Encode a request for headers. Its `request` is a number that the answer repeats."""
+    """Encode a request for headers. Its `request` is a number that the answer repeats.
+
+    `locator` samples the hashes of our branch, newest first, so that the peer finds where to begin. `target` is the
+    hash of the block to reach, or empty for the peer's head.
+    """
     frame = Frame()
     frame.get_headers.request = ask.request
     frame.get_headers.locator.extend(ask.locator)
@@ -214,7 +225,7 @@ def encode_get_headers(ask: GetHeaders) -> bytes:
 
 
 def encode_headers(answer: Headers) -> bytes:
-    """Encode headers with their certificates."""
+    """Encode headers, each with its certificate: the consensus protocol's proof for the block, or b"" if none."""
     frame = Frame()
     frame.headers.request = answer.request
     frame.headers.headers.extend(header.encoded for header, _ in answer.items)
@@ -236,7 +247,7 @@ def encode_bodies(answer: Bodies) -> bytes:
 
 
 def frame_bodies(request: int, items: Sequence[tuple[bytes, bytes]]) -> bytes:
-    """Encode a frame from bodies that are RLP-encoded already."""
+    """Encode the same frame as `encode_bodies`, from pairs of (block hash, body that is RLP-encoded already)."""
     frame = Frame()
     frame.bodies.request = request
     frame.bodies.hashes.extend(block_hash for block_hash, _ in items)
@@ -275,7 +286,7 @@ def parse(data: bytes) -> Frame:
 
 
 def bounded(name: str, count: int, limit: int) -> None:
-    """Raise DecodeError if a repeated field is longer than its bound."""
+    """Raise DecodeError if the repeated field `name` has over `limit` elements. Call it before reading them."""
     if count > limit:
         raise DecodeError(f"{name}-count", f"{count}, at most {limit}")
 

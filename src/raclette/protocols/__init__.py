@@ -1,23 +1,25 @@
 """The registry of consensus protocols.
 
-A protocol is a module or package that exports:
+A genesis file names its protocol. `find_protocol` turns that name into a `Protocol`, from which a node creates its
+*engine* (the consensus state machine) and tools learn the protocol's traits. A protocol is a module or package that
+exports:
 
 - `make_engine(setup)`, which returns an engine (`engine.contract`);
 - `Parameters`, a pydantic model of its part of the genesis file (`protocols.parameters`);
 - optionally `DECLARATION`, with traits, fault tolerance, parameters for tools and texts (`protocols.declaration`).
-  A module without one may set `description`, `seals`, `enrolls` and `liars` itself or in the class of its engine,
-  and `exam` itself;
+  `Protocol.declared` has the fallbacks for a module without one;
 - optionally a package `lab`, with code that only the simulator and the hunt load (`Protocol.lab`).
 
-Every package in this folder except `kit`, `mining` and `terms` is a built-in protocol and appears in `PROTOCOLS`. It is
-imported on first use, and imports no other protocol, except for `hybrid`, which is made of others. `MINING_RULES` has
-the published variants of `nakamoto` on the kit `mining`. A user's own protocol has the same interface and is found by
-`store.extensions`; `find_protocol` and `protocol_names` know all three kinds.
+A name is looked up in this order, and its module is imported on first use:
 
-A *kit* is a set of base classes for writing protocols: `kit` for voting protocols, and `mining` for *mining rules*,
-variants of proof of work. The *exam* is a protocol's conformance test, and the *hunt* is randomised testing with faults
-and *liars* (Byzantine nodes). An *enrolled* node is registered on the chain to vote with an account's stake.
-`terms` wraps a committee protocol so that its validators can change.
+1. `PROTOCOLS`: the packages in this folder. None imports another protocol, except `hybrid`, which is made of others.
+2. `MINING_RULES`: published variants of the proof-of-work protocol `nakamoto`, in the package `mining`.
+3. A user's own (*custom*) protocols, which `store.extensions` finds.
+
+Three packages here are not protocols. `kit` has base classes for voting protocols, `mining` those for mining rules,
+and `terms` wraps a committee protocol so that its validators can change.
+
+The *exam* is a protocol's conformance test. The *hunt* is randomised testing with faults and *liars* (Byzantine nodes).
 """
 
 from collections.abc import Callable, Mapping
@@ -37,7 +39,7 @@ from raclette.store import extensions
 if TYPE_CHECKING:
     from raclette.protocols.mining import Rule
 
-# The order of lists and tables. A folder that is not named here follows in alphabetical order.
+# The order in which protocols are shown to users. A package that is not named here follows in alphabetical order.
 _LISTED_FIRST = ("nakamoto", "pbft", "ballot", "hotstuff", "mysticeti", "simplex", "senate", "hybrid")
 
 # Committee sizes that the exam and the hunt can start from.
@@ -63,7 +65,8 @@ class Protocol:
         module = self.module
         declared = getattr(module, "DECLARATION", module.make_engine.declaration if self.has_mining_rule else None)
         if not isinstance(declared, Declaration):
-            # Build one from loose attributes; those of the module override those of the engine's class.
+            # Build one from separate attributes. `make_engine` may be the engine's class, and have them as class
+            # attributes; those of the module override them.
             keys = ("description", "seals", "enrolls", "liars")
             traits = {key: getattr(at, key) for at in (module.make_engine, module) for key in keys if hasattr(at, key)}
             # `exam` holds the protocol parameters for one run of the exam, or a list of them for several runs.
@@ -84,7 +87,7 @@ class Protocol:
 
     @property
     def enrolls(self) -> bool:
-        """Whether votes are weighted by the stake of enrolled nodes."""
+        """Whether nodes register (*enrol*) on the chain, to vote with the weight of an account's stake."""
         return self.declared.enrolls
 
     @property
@@ -94,7 +97,7 @@ class Protocol:
 
     @property
     def liars(self) -> Callable[[int], int]:
-        """A function from the number of nodes to how many may be Byzantine. `Declaration.claim` is more exact."""
+        """A function from the number of nodes to how many may be Byzantine. It ignores stake and hash power."""
         return self.declared.liars or self._liars_by_parameters
 
     def _liars_by_parameters(self, nodes: int) -> int:
@@ -112,7 +115,7 @@ class Protocol:
             # The pair is (tolerated faults, quorum). None means the standard thresholds, for which four nodes suffice.
             if faults_and_quorum is None or faults_and_quorum[0] > 0:
                 return nodes
-        return TOOL_SIZES[0]
+        return TOOL_SIZES[0]  # no size tolerates a fault
 
     def lab(self, part: str) -> ModuleType | None:
         """Import a module of the protocol's `lab` package, such as "invariants"; return None if it has none.
@@ -134,7 +137,11 @@ class Protocol:
 
     @property
     def has_mining_rule(self) -> bool:
-        """Whether the protocol is a mining rule, whose `make_engine` is a factory object of `mining.engine`."""
+        """Whether the protocol is a mining rule, built-in or custom.
+
+        Its `make_engine` is then a callable object from `mining.engine`, which also has the parameters' `model`, a
+        default `declaration` and the method `rule`. Comparing module names detects it without importing `mining`.
+        """
         return type(self.module.make_engine).__module__ == f"{__name__}.mining.engine"
 
     def mining_rule(self, parameters: Mapping[str, Any]) -> "Rule | None":
@@ -143,7 +150,7 @@ class Protocol:
 
     @property
     def is_of_kit(self) -> bool:
-        """Whether it is built with the kit, so that simulator and hunt can read and forge its messages."""
+        """Whether it is built on the package `kit`, so that simulator and hunt can read and forge its messages."""
         from raclette.protocols.kit import Parameters
 
         return issubclass(self.parameters, Parameters)
@@ -155,7 +162,8 @@ class Protocol:
     def make(self, setup: EngineSetup, seal_check: SealCheck | None = None) -> Engine:
         """Create an engine. Raises ConfigError.
 
-        `seal_check` replaces hashing where the simulator samples proof of work; other protocols ignore it.
+        The simulator draws mining times instead of hashing, and passes `seal_check` to replace the verification of
+        proof of work. Protocols without proof of work do not get it.
         """
         if self.seals and seal_check is not None:
             engine: Engine = self.module.make_engine(setup, seal_check=seal_check)
@@ -191,7 +199,7 @@ def known_protocol(name: str) -> Protocol | None:
 
 
 def unknown_protocol(name: str) -> str:
-    """Return the error text for an unknown name, or "". Raises ConfigError for an unusable custom protocol."""
+    """Return the error text for an unknown name; "" for a known one. Raises ConfigError as `known_protocol`."""
     if known_protocol(name) is not None:
         return ""
     return extensions.unknown(extensions.PROTOCOL, name, protocol_names())

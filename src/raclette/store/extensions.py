@@ -1,8 +1,14 @@
 """Discovery and loading of user-written protocols and ledgers by name.
 
-Such a module is an *extension*: a consensus protocol, or a ledger (the application that executes transactions). Its
-*place* is its file, or its folder if it is a package, and its *siblings* are the modules beside that place. A
-*namesake* is an extension of the same name from another folder. *The program* is a user's script that imports Raclette.
+A user writes, say, `agora.py` with a function `make_engine`, and names "agora" as a chain's protocol. `find` locates
+the file and runs it as the module `raclette_own_agora`. It also has the files hashed, to identify the code that ran.
+
+- An *extension* is such a module: a consensus protocol, or a ledger (the application that executes transactions).
+- Its *place* is its file, or its folder if it is a package. Its *siblings* are the modules beside that place.
+- Its *helpers* are the user's other modules that it imports.
+- A *namesake* is another folder's `agora.py`, found after a change of directory, for example. Both need the same name
+  in `sys.modules`, so `_make_current` swaps them.
+- *The program* is a user's script that imports Raclette.
 
 The search order is: entry points of installed packages, then NAME.py or NAME/__init__.py in the current folder and in
 $RACLETTE_PATH. Child processes inherit both and find the same module. A chain's genesis file holds only the name, so
@@ -110,6 +116,7 @@ def place_and_summary(kind: Kind, name: str) -> tuple[str, str]:
 def unknown(kind: Kind, name: str, known: Iterable[str]) -> str:
     """Return the error message for an unknown name, with the `known` names and hints about local files."""
     if not _is_valid_name(name):
+        # The user may have given a path ("x/agora.py"), or the name of a file that cannot be imported ("my-agora").
         stem = Path(name).stem
         fixed = re.sub(r"\W", "_", stem, flags=re.ASCII)
         can_rename = re.fullmatch(r"[\w-]{1,64}", name) and _is_valid_name(fixed) and Path(f"{name}.py").is_file()
@@ -151,15 +158,15 @@ def refuse_borrowed(place: Path, sources: "Iterable[Source]") -> None:
 
     `sources` are the extension's files and those that it imports. Such an import works only because the earlier load
     changed `sys.path` or `sys.modules`, so a new process would not run the same code. The simulator calls this
-    before it *measures* (runs) an extension, since it may spread the runs over new processes.
+    before it runs an extension, since it may spread the runs over new processes.
     """
     searched = {place.parent.resolve(), place.resolve().parent, *map(Path.resolve, _search_folders())}
     for source in sources:
         folder = source.place.parent.resolve()
         if folder in searched:
             continue
-        # The helper is borrowed if its folder is on `sys.path` only because `_run` appended it for another extension,
-        # or if a namesake of this extension was loaded from that folder.
+        # The helper is borrowed if its folder is on `sys.path` only because `_run` appended it for another extension (a
+        # second entry would be someone else's), or if a namesake of this extension was loaded from that folder.
         is_only_appended = folder in _appended and sum(Path(entry).resolve() == folder for entry in sys.path) <= 1
         has_namesake = any((other.parent, other.stem) == (folder, place.stem) for other in _places.values())
         if is_only_appended or has_namesake:
@@ -226,7 +233,7 @@ def _has_factory(file: Path, kind: Kind) -> bool:
 
 
 def _top_level_names(file: Path) -> set[str]:
-    """Return the module's top-level names without running it. Raises ConfigError."""
+    """Return the names bound by a top-level def, class, import or plain `=`, running nothing. Raises ConfigError."""
     defined: set[str] = set()
     for node in _parse_file(file).body:
         match node:
@@ -284,7 +291,10 @@ def _load_if_extension(kind: Kind, file: Path, name: str) -> ModuleType | None:
 
 @cache
 def _run(file: Path, name: str) -> ModuleType:
-    """Execute the module once. Its siblings become importable, after installed packages. Raises ConfigError."""
+    """Execute the module. Its siblings become importable, after installed packages. Raises ConfigError.
+
+    This cache has no `kind` in its key, so a file that is both a protocol and a ledger runs only once.
+    """
     from raclette.store.sources import imported_by, refuse_shadowed
 
     module_name, place = _PREFIX + name, _place(file)
@@ -324,7 +334,7 @@ def _make_current(module: ModuleType) -> None:
 
 @cache
 def _note_sources(module: ModuleType) -> ModuleType:
-    """Hash the module's files now, before an edit, and have their later imports loaded from source; return it."""
+    """Record the hashes of the module's files before the user can edit them; return the module. Runs once for each."""
     from raclette.store.sources import sources_of  # not needed by a validator without extensions
 
     # `sources_of` hashes the files of the module and of its helpers, and caches the result. `reached` holds the
@@ -378,6 +388,7 @@ def lab_module(home: ModuleType, part: str) -> ModuleType | None:
     """
     name = f"{home.__name__}.lab.{part}"
     try:
+        # Only a package has `__path__`; a single file cannot have a `lab`.
         return import_module(name) if hasattr(home, "__path__") else None
     except ModuleNotFoundError as error:
         # If another module is missing, the lab module exists and one of its own imports has failed.

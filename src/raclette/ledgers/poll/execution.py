@@ -1,15 +1,20 @@
 """Validation and execution of the `poll` ledger's actions in open (public) and sealed (commit and reveal) elections.
 
-A *sealed* vote is hidden only until its voter reveals it. Elections with *secret* ballots, which stay encrypted, are a
-third kind that `poll.secret` executes. All three kinds share one namespace.
+An *action* is the command in a transaction. An organiser creates an election of either kind with `Open`, and adds
+voters with `Enrol`. Each voter has a `Ballot` record, whose `standing` changes as follows:
 
-Mempool, proposers and validators all call `find_obstacle`. An *obstacle* is the pair (reason code, message) that says
-why an action fails; it is None for an action that succeeds. A failing action costs nothing. The genesis parameter
-`keepFailed` decides whether a block includes it as failed.
+    open election:    ENROLLED --Vote--> CAST
+    sealed election:  ENROLLED --Commit--> COMMITTED --Reveal--> REVEALED
 
-A block's *position* determines an election's phase: it is the height, or for a *timed* election the greatest block
-timestamp so far. Each enrolled voter has a `Ballot` record. Its `standing` is the voter's status, and `held` is the
-stored choice or commitment.
+`Ballot.held` is the commitment (a salted hash) while COMMITTED, and finally the choice, an index into `choices`.
+Elections whose ballots stay encrypted are executed by `poll.secret`, but share the namespace with these.
+
+An election is PENDING before `opens`, VOTING before `closes`, if sealed REVEALING before `reveals`, and then CLOSED.
+These bounds are *positions*: heights or, in a *timed* election, the greatest block timestamp so far.
+
+Mempool, proposers and validators all call `find_obstacle`, which only reads; `perform` then writes without checking. An
+*obstacle* is the pair (reason code, message) that says why an action fails, and None means success. A failing action
+costs nothing. The genesis parameter `keepFailed` decides whether a block includes it as failed.
 """
 
 from typing import assert_never
@@ -92,7 +97,8 @@ def _cannot_vote(
 def _find_election(name: bytes, state: StateReader) -> Election | None:
     """Return the election, or None. Raises Refused if an account occupies its state key.
 
-    That key is one byte and the name, so with a name of 19 bytes it can equal an address. So can the key of the tally.
+    Accounts are stored under their 20-byte address, and elections under a prefix byte plus the name. So a name of 19
+    bytes can collide with an account. The same holds for the key of the tally.
     """
     if is_election_key_an_account(name, state):
         raise Refused("no-election", f"{quoted(name)} cannot name an election: it is part of an account's address")
@@ -105,6 +111,7 @@ def _cannot_open(action: Open, sender: bytes, state: StateReader, height: int) -
         return "no-organiser", f"{checksum_address(sender)} may not open elections"
     if _find_election(name, state) is not None or exists(name, state):  # `exists` finds those with secret ballots
         return "election-exists", f"there is an election {name.decode()} already"
+    # A timed election cannot come too late, since `perform` postpones its ends.
     if not action.election.is_timed and action.election.closes <= height:
         return "election-closed", f"{name.decode()} would close at height {action.election.closes}, before it begins"
     if has_rules_2(state):
@@ -156,7 +163,7 @@ def _phase_obstacle(election: Election, position: int, wanted: str) -> tuple[str
     phase = election.phase(position)
     if phase == wanted:
         return None
-    if phase == PENDING:
+    if phase == PENDING:  # never a timed election, which is stored with `opens` = 0
         return "election-pending", f"{election.name.decode()} opens at height {election.opens}; now it is {position}"
     if phase == CLOSED or wanted == VOTING:
         when = "" if election.is_timed else f" at height {position}"
@@ -170,7 +177,8 @@ def perform(action: Action, sender: bytes, state: StateWriter, height: int) -> N
     """Apply an action that passed `find_obstacle` in a block at `height`."""
     match action:
         case Open(election, voters):
-            # `started` begins voting now, and postpones the ends by the time that the transaction has waited.
+            # `started` begins voting now. If the requested `opens` has passed, it postpones `closes` and `reveals` by
+            # that delay, so that no phase is shortened.
             begin(election.started(read_time(state)) if election.is_timed else election, voters, state, height)
         case Enrol(name, voters):
             enrol(name, voters, state)
@@ -188,23 +196,24 @@ def perform(action: Action, sender: bytes, state: StateWriter, height: int) -> N
 
 
 def begin(election: Election, voters: tuple[bytes, ...], state: StateWriter, height: int = 0) -> None:
-    """Write a new election, which a block at `height` opens."""
+    """Store a new election with its voters. `height` is that of the block that creates it, 0 for genesis."""
     write_election(election, state)
     write_tally(election.name, Tally(enrolled=0, cast=0, counts=(0,) * len(election.choices)), state)
     if has_rules_2(state):
-        # This lists the name, and records the end for the organiser's limit and for an idle chain's blocks.
+        # This lists the name and records when the election ends. Until then it counts in `count_unclosed`, and even an
+        # idle chain makes blocks so that the end is reached.
         index_election(election, height, state)
     else:
         write_names(state, [*read_names(state), election.name])
     if election.is_timed:
-        # Ask for a block at the end of each phase, since the chain's time advances only with blocks. Voting ends at
-        # `closes`, and revealing at `reveals`.
+        # Ask for a block at the end of each phase, since the chain's time advances only with blocks. An open election's
+        # `reveals` is 0, which is ignored.
         change_deadlines(state, add=(election.closes, election.reveals))
     enrol(election.name, voters, state)
 
 
 def enrol(name: bytes, voters: tuple[bytes, ...], state: StateWriter) -> None:
-    """Write new voters."""
+    """Give each voter an unused ballot, and count them in the tally. None of them may be enrolled already."""
     for voter in voters:
         write_ballot(name, voter, Ballot(ENROLLED), state)
     tally = _tally(name, state)

@@ -1,12 +1,18 @@
 """The persistent registry of peers (the *book*), in the store's PEERS table.
 
-The tracker (the peer discovery server) keeps one, and each of its clients a local copy. Each peer has a
-`PeerEntry`, with its signed *record* of name and address. A peer is either present (*listed*) or *away*; it holds its
-name in both states. A *namesake* is a peer that appended its id to a taken name (`namesakes.py`). Methods change the
-memory at once and add their writes to a `batch`, which the caller must apply.
+The book says who holds a name and where to reach that peer. The tracker (the peer discovery server) keeps one, and each
+of its clients a local copy. Methods change the memory at once and add their writes to a `batch`, which the caller must
+apply. A peer's life in the book:
 
-A peer that has answered few pings is a *newcomer*. A full book evicts only absent newcomers, those with the fewest
-answers and the last to leave first: throwaway keys replace each other, and established peers keep their names.
+1. `enter` stores its signed *record* of name and address. The peer is now present (`listed`).
+2. `delist` marks it as away (absent) when it leaves or stops answering pings. It keeps its name.
+3. `forget_before` removes it after a long absence, which frees the name.
+
+Keys cost nothing, so a flood of them must not push out established peers. A full book therefore evicts only absent
+*newcomers*, which have answered fewer than `ANSWERS_MIN` pings: throwaway keys replace each other.
+
+A peer that finds "alice" taken registers as "alice-<start of its node id>". It is a *namesake*, and "alice" is its
+*stem* (`namesakes.py`).
 """
 
 from bisect import bisect_left, bisect_right, insort
@@ -37,9 +43,10 @@ class PeerEntry:
     listed: bool
     # The time of the last contact (ns). On disk it is updated only when the entry is written.
     seen: int
-    # Pings since the last contact.
+    # Pings since the last contact: `count_ping_round` adds one, and `touch` resets it.
     asked: int = 0
-    # Answered pings, up to `ANSWERS_MIN`. After a restart of this process, a newcomer's count is 0 again.
+    # Answered pings, up to `ANSWERS_MIN`. The store has only the newcomer flag, so a loaded entry gets 0 if it is
+    # flagged, and otherwise this default.
     answers: int = ANSWERS_MIN
     # Whether the peer was delisted for not answering; the tracker relists it once it answers again.
     silent: bool = False
@@ -60,14 +67,18 @@ class PeerEntry:
 
 
 class PeerBook:
-    """All entries, by node id and by name."""
+    """All entries, by node id and by name. The book is full at `records_max` entries.
+
+    `_index` and `_unindex` keep the five collections consistent. Change an entry's `record` or `listed`, or an absent
+    peer's `answers`, only between `_unindex` and `_index`.
+    """
 
     def __init__(self, reader: Reader, chain_id: int, records_max: int) -> None:
         """Load the stored entries. Raises StoreDamaged."""
         self._entries: dict[bytes, PeerEntry] = {}
         # Normalised name (`name_key`) -> the node id of its holder.
         self._names: dict[str, bytes] = {}
-        # The normalised name that namesakes wanted -> their node ids.
+        # Normalised stem (`wanted_by`) -> the node ids of its namesakes.
         self._renamed: dict[str, set[bytes]] = {}
         # The node ids of the present peers, sorted.
         self._listed: list[bytes] = []
@@ -116,7 +127,7 @@ class PeerBook:
         None unless a record is a namesake's, and `stem_of` shortens a name to leave room for the appended id.
         """
         if (holder := self.by_name(name)) is not None and wanted_by(holder) is not None:
-            # `name` already ends with an id, so it means one peer, even if shortening it gives another name's stem.
+            # `name` is a namesake's full name, and so unambiguous. `stem_of` might cut off its id and match others.
             return []
         records = map(self.record, sorted(self._renamed.get(name_key(stem_of(name)), ())))
         return list({record.account: record for record in records if record.account}.values())[:NAMESAKES_MAX]
@@ -133,7 +144,8 @@ class PeerBook:
     def count_ping_round(self, pings_max: int, batch: Batch) -> list[PeerEntry]:
         """Count a round of pings to the present peers; return those that have left `pings_max` unanswered.
 
-        A newcomer that was heard from since the previous round is credited with one answer.
+        The caller sends the pings and delists the returned peers. A newcomer that was heard from since the previous
+        round is credited with one answer.
         """
         silent = []
         for entry in map(self._entries.__getitem__, self._listed):
@@ -149,7 +161,8 @@ class PeerBook:
     def refusal_for(self, record: PeerRecord, *, allow_stale: bool = False) -> PeerFault | None:
         """Return why the record must be refused ("stale", "name-taken" or "tracker-full"), or None.
 
-        A record is stale if it differs from the known one without a higher sequence number.
+        A record is stale if it differs from the known one without a higher sequence number. Those numbers are times;
+        with `allow_stale`, the tracker readmits a peer whose clock was once ahead.
         """
         entry = self._entries.get(record.node_id)
         # Compare digests, which cover only the signed fields. The tracker adds the unsigned field `seen_at`, which
@@ -185,7 +198,7 @@ class PeerBook:
         batch.put(Table.PEERS, PAGE_PREFIX + entry.record.node_id, entry.encode())
 
     def release_name(self, record: PeerRecord, batch: Batch) -> bytes | None:
-        """Remove another peer that has this record's name, and return its id."""
+        """Remove any other holder of this record's name, and return its id. Clients thus follow the tracker's book."""
         owner = self._names.get(name_key(record.name))
         if owner is None or owner == record.node_id:
             return None
@@ -205,6 +218,7 @@ class PeerBook:
 
     def discount_downtime(self, now: int) -> None:
         """Shift contact times after a restart, so that the tracker's downtime or a clock jump is no peer's absence."""
+        # The latest stored contact stands in for the time of the shutdown. If the clock went back, this is negative.
         downtime = now - max((entry.seen for entry in self._entries.values()), default=now)
         for entry in self._entries.values():
             entry.seen = now if entry.listed else min(entry.seen + max(0, downtime), now)

@@ -1,8 +1,14 @@
 """One TLS connection to a peer: handshake, hello, framing, send lanes and liveness.
 
-`TlsTransport` owns the links, and the *host* is the program that uses that transport. A *frame* is one message: the
-*hello* is a link's first and describes the sender, and the *goodbye* is its last. *Lanes* are send queues of different
-priorities. If two processes have two connections, the transport keeps one by a *tie-break*. See spec/network.md.
+`TlsTransport` (`_owner`, "the transport") owns the links, and the *host* is the program that uses it. The field
+`_transport` is something else: asyncio's handle of this one socket. See spec/network.md.
+
+- Sending: `push` queues a *frame* (one message) in a *lane*, one of three queues of different priorities. `_pump`
+  writes from the lanes. Socket buffers are kept small, since an urgent frame cannot overtake what is in them.
+- Receiving: `data_received` handles control frames and passes the others to the owner. `_charge` limits the rate.
+
+The first frame, the *hello* (decoded as `Greeting`), describes its sender; the last is the *goodbye*. If two processes
+have two connections, as after dialling each other at once, the owner keeps one by a *tie-break* and retires the other.
 
     OPENING --hello accepted--> UP --lost a tie-break--> RETIRED --both said goodbye--> CLOSED
        `---------------------------refused, silent, faulty, dropped------------------------^
@@ -67,7 +73,7 @@ PINGS_PER_SECOND_MAX = 300
 # The rate limit charges this many extra frames for one of an unknown kind, which is useless but takes time to read.
 UNKNOWN_COST = 19
 
-# Bytes are charged to a peer's network in portions of at least so many.
+# A link collects this many received bytes before it charges them to the shared rate limit of the peer's IP network.
 COUNTED_BYTES = 64 * KIBIBYTE
 
 # At least this many bytes have left the send buffer between `pause_writing` and `resume_writing`.
@@ -127,7 +133,7 @@ class Link(asyncio.Protocol):
         self._loop = asyncio.get_running_loop()
         self._owner = owner
         self._transport: asyncio.Transport | None = None
-        self._reader = FrameReader(HELLO_BYTES_MAX)
+        self._reader = FrameReader(HELLO_BYTES_MAX)  # the size limit is raised after a valid hello
         self._pump_scheduled = False
         self._write_blocked = False
         self._paused = 0
@@ -139,7 +145,7 @@ class Link(asyncio.Protocol):
         self._frame_tokens = float(owner.limits.inbound_frames_per_second)
         # The latest unanswered ping: nonce -> `perf_counter_ns` when it was queued.
         self._pings: dict[int, int] = {}
-        self._ping_number = 0
+        self._ping_number = 0  # the nonce of our latest ping
         # The start of the current one-second window, and the pings received in it.
         self._pings_since, self._pings_received = 0.0, 0
         self._abort_timer: asyncio.TimerHandle | None = None
@@ -149,9 +155,9 @@ class Link(asyncio.Protocol):
         self.is_download = False
         self.dialled = dialled
         self.state = State.OPENING
-        self.node_id = b""
-        self.hello: PeerHello | None = None
-        self.address = ""
+        self.node_id = b""  # the peer's, from its TLS certificate; empty until `connection_made`
+        self.hello: PeerHello | None = None  # the peer's; ours is `_owner.hello`
+        self.address = ""  # the peer's "ip:port"
         # The peer's IPv4 /24 or IPv6 /64. Peers of one network share limits.
         self.network = ""
         self.lanes = Lanes(owner.limits)
@@ -163,10 +169,11 @@ class Link(asyncio.Protocol):
         self.blocked_at = self._frame_began = self.received_at
         # Bytes taken from the lanes but not yet written. They may begin inside a frame, so they must be written next.
         self._unsent = memoryview(b"")
-        # The link counts as busy until this sliding deadline, which starts expired. Only slow transfers extend it.
+        # `is_moving` holds until `_progress.deadline` (ns), which the negative `now` starts at 0. Each byte of a slow
+        # transfer postpones it, to at most `BUSY_SILENCE` from then.
         self._progress = Progress(now=-BUSY_SILENCE, silence=BUSY_SILENCE)
         self.pinged_at = self.received_at
-        self.round_trip_ns = 0
+        self.round_trip_ns = 0  # of the last answered ping; 0 before the first
         # How far (ns) our clock is ahead of the peer's, according to its last pong; None if unknown.
         self.clock_offset: int | None = None
         # `greeted` resolves to whether the peer's hello was accepted, and `closed` to the reason for closing.
@@ -200,6 +207,7 @@ class Link(asyncio.Protocol):
         self.received_at = self._loop.time()
         if self._reader.is_inside_frame:
             self._count_progress(self._frame_began, len(data))
+        # `frame_cost` counts the completed frames for the rate limit, with a surcharge for unknown kinds.
         frame_cost, was_inside_frame = 0, self._reader.is_inside_frame
         try:
             # A frame's tag byte marks it as the transport's own (CONTROL_TAG), or names its receiver and lane (TAGS).
@@ -346,7 +354,7 @@ class Link(asyncio.Protocol):
         return now - self.blocked_at if self._write_blocked else 0.0
 
     def is_moving(self) -> bool:
-        """Return whether the link is busy with a transfer, in either direction."""
+        """Return whether a slow transfer is under way in either direction; the node then extends request timeouts."""
         now = self._loop.time()
         return now * SECOND < self._progress.deadline or self._blocked_for(now) * SECOND > BUSY_AFTER
 
@@ -394,7 +402,7 @@ class Link(asyncio.Protocol):
                 sent_at_ns = self._pings.pop(nonce, None)
                 if sent_at_ns is not None:
                     self.round_trip_ns = time.perf_counter_ns() - sent_at_ns
-                    if peer_time_ns:
+                    if peer_time_ns:  # 0 if the pong carries no time
                         now = time.time_ns()
                         self.clock_offset = measure_offset(now - self.round_trip_ns, now, peer_time_ns)
 
@@ -410,11 +418,14 @@ class Link(asyncio.Protocol):
         self._schedule_pump()
 
     def _on_greeting(self, greeting: Greeting) -> None:
+        """Accept the peer's hello, and answer it if the peer dialled. Raises PeerFault to refuse the link."""
         if self.state is not State.OPENING:
             raise PeerFault("second-hello")
         check_greeting(greeting, self._owner.chain, self.node_id)
         self.hello = greeting.hello
         self._reader.payload_max = self._owner.limits.frame_bytes_max
+        # For a second link to the same process, `admit` runs the tie-break. It calls our `take_over` or `yield_to` and
+        # returns False, or refuses the link.
         is_new = self._owner.admit(self)
         if self.dialled is None:
             self._write_hello()
@@ -444,6 +455,7 @@ class Link(asyncio.Protocol):
             self._transport.write(frame_head(tag, len(part)) + part)
 
     def _on_goodbye(self, reason: str, detail: str) -> None:
+        """Close at the peer's wish. A goodbye instead of a hello is recorded as "refused-<reason>"."""
         # The peer has retired this link, and reads on until our goodbye.
         if self.state is State.UP and reason == "duplicate":
             self._write_control(encode_goodbye("duplicate"))
@@ -458,6 +470,7 @@ class Link(asyncio.Protocol):
         self._mark_closed(reason if self.state is not State.OPENING else f"refused-{reason}", detail)
 
     def _mark_closed(self, reason: str, detail: str = "") -> None:
+        """Enter CLOSED and notify the owner and waiters, once. The socket is left to the caller."""
         if self.state is State.CLOSED:
             return
         self.reason = f"{reason}: {detail}" if detail else reason

@@ -1,12 +1,17 @@
 """Hybrid message types. Each is immutable, and its `claims` are the signatures that the node verifies on receipt.
 
-The proof-of-work *snail chain* elects a committee for each *day* (term of office); an *election* is the hash of the
-electing snail block. The committee orders the blocks of the *log* with an *inner* BFT engine, and its members sign an
-*entry* for each. A *fruit* is an easier proof of work that competes for a seat. HYB-n are rules of spec/hybrid.md.
+Hybrid consensus has two chains. A slow proof-of-work *snail chain* elects a committee of miners for each *day* (term of
+office), and that committee orders the transactions in the fast chain, the *log*. A *seat* is one vote in the committee.
+A field `election` is the hash of the electing snail block, which tells apart same-numbered days of rival branches.
 
-Committee members exchange `Daily` (inner engine messages) and `Signed`, followers of the log `Logged`, and miners
-`SnailBlock`, `Complaint`, `FreshFruit` and the snail chain's sync messages. `term_number`, `sender`, `closed` and
-`refers_to` serve code that inspects the messages of any protocol.
+1. Miners spread `SnailBlock` and `FreshFruit`, and catch up with `SnailQuestion` and `SnailBlocks`.
+2. Members order a log block with an *inner* BFT engine, whose messages travel in `Daily` and `DailyBlock`.
+3. Each member signs an `Entry`, which names that block and its day, and sends it to the others as `Signed`.
+4. Enough signatures prove the block to every node (`Logged`). A member that lacks this proof sends `Unproven`.
+
+A `Claim` is (author, digest, signature). `kind` names a message in statistics. `engine.message` looks up the optional
+properties `term_number`, `sender`, `closed` and `refers_to` by name, to describe the messages of any protocol. HYB-n
+are rules of spec/hybrid.md.
 """
 
 from dataclasses import dataclass, replace
@@ -24,6 +29,7 @@ from raclette.protocols.hybrid.fruits import Fruit
 
 def entry_digest(chain_id: int, entry: Entry) -> bytes:
     """Return the digest that a member signs for a log block (HYB-21)."""
+    # `number` is the block's height in the log, and `ends` marks the day's last block.
     fields = (entry.day, entry.election, entry.number, entry.block_hash, int(entry.ends))
     return digest_of("raclette/hybrid/entry", chain_id, *fields)
 
@@ -37,7 +43,9 @@ def complaint_digest(chain_id: int, election: bytes) -> bytes:
 class Daily:
     """Wrapped message of the inner engine of `day`, elected by snail block `election`.
 
-    `inner` is None if that day does not run here; the message is then unverified and only hints that the day exists.
+    `payload` is the inner engine's encoding, which is what travels, and `inner` is its decoded form. Only that day's
+    engine can decode it. On a node that is not running this engine, `inner` is None; the message is then unverified and
+    only hints that the day exists.
     """
 
     kind: ClassVar[str] = "daily"
@@ -54,7 +62,7 @@ class Daily:
 
     @property
     def closed(self) -> bool:
-        """Whether the inner message was left undecoded (HYB-38)."""
+        """Whether the envelope is unopened: `payload` was not decoded (HYB-38). This is not about the day's end."""
         return self.inner is None
 
     @property
@@ -69,7 +77,11 @@ class Daily:
 
 @dataclass(frozen=True, slots=True)
 class DailyBlock:
-    """A `Daily` message that carries a log block. `block` is None until the node has attached the body."""
+    """Like `Daily`, for an inner message that carries a log block, whose `header` and `block` it repeats.
+
+    It is a separate class because `carries_block` decides by type. The body travels separately, so a received message's
+    `block` is None until the node calls `with_block`.
+    """
 
     kind: ClassVar[str] = "daily-block"
 
@@ -102,7 +114,7 @@ class DailyBlock:
 
 @cache
 def _class_for_kind(base: type, kind: str) -> type:
-    """Return a subclass per inner kind, so that statistics count messages by that kind."""
+    """Return a subclass of `base` with this `kind`, so that statistics count, say, "prepare" instead of "daily"."""
     return type(base.__name__, (base,), {"kind": kind, "__slots__": ()})
 
 
@@ -155,7 +167,7 @@ class Signed:
 class Logged(Decided):
     """HYB-22: a block of the log with its proof: the signatures of at least a third of its committee's seats.
 
-    `Decided` supplies the fields: the header, the encoded proof, its signatures to verify, and the optional body.
+    `Decided` supplies the fields: `header`, `certificate` (the encoded proof), `proof` (its claims) and `block`.
     """
 
     kind: ClassVar[str] = "logged"
@@ -163,7 +175,7 @@ class Logged(Decided):
 
 @dataclass(frozen=True, slots=True)
 class Unproven:
-    """HYB-26: request for the proof of block `number`."""
+    """HYB-26: request for the proof of the log block at height `number`."""
 
     kind: ClassVar[str] = "unproven"
 
@@ -176,7 +188,11 @@ class Unproven:
 
 @dataclass(frozen=True, slots=True)
 class SnailBlock:
-    """A new snail block, sent with its body since that is small. `proof` lists the signatures in the body."""
+    """A new snail block, sent with its body since that is small.
+
+    The body can record a signed entry, complaints and fruits. `proof` is not the proof of work: it lists the signatures
+    in those records, which the codec extracts.
+    """
 
     kind: ClassVar[str] = "snail-block"
 
@@ -246,7 +262,7 @@ class Complaint:
 
 @dataclass(frozen=True, slots=True)
 class FreshFruit:
-    """HYB-40: a fruit that waits to be taken into a snail block."""
+    """HYB-40: a *fruit*, an easier proof of work that can earn its miner a seat once a snail block includes it."""
 
     kind: ClassVar[str] = "fruit"
 

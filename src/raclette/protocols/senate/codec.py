@@ -1,16 +1,21 @@
 """Wire encoding of senate messages: one kind byte, then fixed-shape RLP, with one encoding per message.
 
-The size limit of each kind follows from the number of seats. Signers are in strictly ascending order of node id.
+Each height has a *senate*, a committee whose seats are drawn by stake. An *owner* is a node with one or more seats, and
+quorums count seats. The messages of a height (SENATE-n are rules of spec/senate.md):
 
-A *senate* is the committee of one height, whose seats are drawn by stake, and a *director* the lottery winner that
-built a block. A *lock* is a quorum of PREPAREs. A *justification* starts a round: it holds a quorum of TIMEOUTs, each
-shortened to an `Excuse`, and their highest lock. A lock's *rank* is its round plus 1, or 0 for no lock.
+- ENTRY is a ticket in a lottery. The winners (*directors*) each build a block and send it as a CANDIDATE.
+- A round's leader sends one as its PROPOSAL, and owners vote PREPARE, then COMMIT. A quorum of PREPAREs is a *lock*.
+- TIMEOUT gives up a round and shows the sender's highest lock. A lock's *rank* is its round plus 1, or 0 for no lock.
+- A *justification* starts the next round. It has a quorum of TIMEOUTs and their highest lock; each TIMEOUT is shortened
+  to an `Excuse`, with only its lock's rank and block hash. ROUND_CHANGE brings one to a lagging node.
+- COMMITTED announces a final block with its *certificate*, a quorum of COMMITs. INQUIRY asks for a final block.
 
 Decoding verifies no signature. It attaches *claims* (author, digest, signature) and *lots* (claims for outputs of a
-verifiable random function), which the node verifies afterwards. SENATE-n are rules of spec/senate.md.
+verifiable random function), which the node verifies afterwards. `Statements` computes the digests, and a message's
+`proof` is the tuple of all its claims.
 
-An ENTRY is a ticket in the directors' lottery, and an INQUIRY a stalled node's request for a final block. `Statements`
-computes the digests that are signed. A message's `proof` is the tuple of all its claims.
+The codec has no chain state, so it checks a quorum only in a certificate, which lists its own senate. The quorums of
+locks and justifications are left to the engine.
 """
 
 from collections.abc import Callable, Mapping
@@ -66,8 +71,8 @@ class DecodedCertificate(NamedTuple):
 
     round: int
     owners: tuple[tuple[bytes, int], ...]
-    votes: Votes
-    claims: tuple[Claim, ...]
+    votes: Votes  # (node id, signature) pairs, ascending by node id
+    claims: tuple[Claim, ...]  # the header's two lots, then the COMMITs
 
 
 class Codec(Immutable):
@@ -76,7 +81,7 @@ class Codec(Immutable):
     def __init__(self, statements: Statements, seats: int) -> None:
         self.statements = statements
         self.seats = seats
-        self.quorum = seats - (seats - 1) // 3
+        self.quorum = seats - (seats - 1) // 3  # n - f
         lock_max = seats * VOTE_BYTES_MAX + FIXED_BYTES_MAX
         justification_max = seats * EXCUSE_BYTES_MAX + lock_max
         certificate_max = seats * (VOTE_BYTES_MAX + OWNER_BYTES_MAX) + FIXED_BYTES_MAX
@@ -140,7 +145,7 @@ class Codec(Immutable):
     # --- from bytes -----------------------------------------------------------------------------------------------
 
     def decode(self, payload: bytes) -> Message:
-        """Decode a message. Raises DecodeError."""
+        """Check the size limit of the message's kind, and pass its RLP fields to its decoder. Raises DecodeError."""
         return read("senate", self._kinds, payload)
 
     def finality_claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
@@ -273,7 +278,8 @@ class Codec(Immutable):
         height = header.number
         lots = self.statements.lots(header)
         digest = self.statements.candidate_digest(height, header.hash)
-        # The author of a header's lots is its director.
+        # The author of a header's lots is its director; `sender` is the round's leader. `director_signature` is empty
+        # if the block is that of the justification's lock.
         director_claims = (Claim(lots[0].author, digest, director_signature),) if director_signature else ()
         justification_hash = hash_justification(justification)
         claim = Claim(
@@ -376,7 +382,7 @@ def _votes_items(votes: Votes) -> list[Encodable]:
 
 
 def _decode_round_with_successor(item: Item) -> int:
-    """Decode a round whose successor also fits in 64 bits (SENATE-51). Raises DecodeError."""
+    """Decode a round such that round + 1, a rank or the next round, fits in 64 bits (SENATE-51). Raises DecodeError."""
     round_number = u64(item)
     if round_number >= ROUND_MAX:
         raise DecodeError("senate-round", f"no round follows round {round_number}")

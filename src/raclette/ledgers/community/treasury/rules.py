@@ -1,10 +1,19 @@
 """The conditions of payments, grants and the treasury's actions. `effects` applies an action that meets them.
 
-The *treasury* gives the ledger `community` its own currency; the *reserve* holds the unissued money. A *grant* gives
-accounts a permission. A *ticket* is the address of an invitation's single-use key. A *recovery* moves an account to a
-new key, which *claims* it after a waiting time. A used ticket or a recovered account is *retired*. An account is
-*listed* if it is a member or a suspended one, and *new* if it is neither listed, retired, a ticket nor a service's
-address. TRE-n are rules of spec/treasury.md.
+The *treasury* gives the ledger `community` a currency that only members can be paid in. The account `RESERVE` holds the
+unissued money, and an *action* is a command in a transaction to that account:
+
+- `Issue` moves money from the reserve to its sender.
+- `Invite` registers *tickets*, the addresses of single-use keys. An invitee signs `Join` with such a key.
+- `Recover` proposes to move an account whose key is lost. During a waiting time, the old key can `Refuse` and an
+  administrator can `Cancel`. After it, the new key sends `Claim`.
+
+`check_form` runs at decoding, and `check` on the parent block's state; if either fails, the block must not include the
+transaction. `check_action` and `check_time` run at execution, where a failure only marks the receipt as failed. Time is
+left out of `check` so that a transaction in the mempool cannot become invalid without a new block (TRE-18).
+
+A *grant* gives accounts a permission. A member that has lost `send` is *suspended*, but stays on the member list. A
+used ticket or a recovered account is *retired*. TRE-n are rules of spec/treasury.md.
 """
 
 from collections.abc import Sequence
@@ -45,6 +54,7 @@ class Rules:
 
     def __init__(self, settings: Settings, permissions: Permissions) -> None:
         self._settings = settings
+        # Its `allows` and `require` let `admin` imply every permission, whereas `has_grant` tests for the exact one.
         self._permissions = permissions
 
     def check_form(self, transaction: Transaction) -> None:
@@ -134,6 +144,7 @@ class Rules:
     def _check_invite(self, amount: int, until: int, tickets: Sequence[bytes], state: StateReader) -> None:
         """Check invitations that pay `amount` each and expire at the time `until`; if that is 0, their withdrawal."""
         if until:  # TRE-11
+            # Nothing is set aside, so `Join` checks the reserve again.
             self._check_reserve(amount * len(tickets), state)
             for ticket in tickets:
                 _check_unused_address(ticket, state)
@@ -141,7 +152,7 @@ class Rules:
             raise Refused("no-invitation", "no invitation is left to withdraw: each is unknown, used or withdrawn")
 
     def _check_recover(self, old: bytes, new: bytes, state: StateReader) -> None:
-        """Check that the chain allows recovery, `old` is listed and `new` is new (TRE-14)."""
+        """Check that the chain allows recovery, `old` is on the member list and `new` is unused (TRE-14)."""
         if self._settings.recovery_seconds is None:
             raise Refused(
                 "recovery-off",
@@ -154,7 +165,7 @@ class Rules:
 
 
 def check_time(sender: bytes, action: Action, state: StateReader, now: int) -> None:
-    """Raise Refused for an expired invitation (TRE-13) or an early claim (TRE-16)."""
+    """Raise Refused for an expired invitation (TRE-13) or an early claim (TRE-16); `now` is in seconds since 1970."""
     match action:
         case Join():
             # An `until` of 0 marks a withdrawn invitation, which `require_open_invitation` refuses.
@@ -198,7 +209,7 @@ def check_claim(old: bytes, new: bytes, state: StateReader) -> None:
         raise Refused(
             "no-recovery", f"the recovery of {old_address} is for another key, {checksum_address(recovery.new)}"
         )
-    if records.nonce_of(old, state) != recovery.nonce:
+    if records.nonce_of(old, state) != recovery.nonce:  # the nonce that `old` had at the proposal
         raise Refused(
             "old-key-in-use",
             f"the key of {old_address} has sent a transaction since the recovery was proposed; that key is not lost, "
@@ -230,6 +241,7 @@ def _require_recovery(old: bytes, state: StateReader) -> records.Recovery:
 
 
 def _check_unused_address(account: bytes, state: StateReader) -> None:
+    """Raise Refused if the address is on the member list, retired, a ticket, or reserved for the ledger's services."""
     if not records.is_new(account, state):
         raise Refused("not-new", f"{checksum_address(account)} is already in use on this chain; make a new account")
 
@@ -239,14 +251,14 @@ def _check_not_retired(account: bytes, state: StateReader) -> None:
     successor = state.get(records.SUCCESSOR + account)  # the member that joined, or the account's new address
     if successor is None:
         return
-    if records.invitation_of(account, state) is not None:
+    if records.invitation_of(account, state) is not None:  # only a ticket has an invitation
         raise Refused("invitation-used", f"the invitation was already used, for {checksum_address(successor)}")
     message = f"{checksum_address(account)} is retired: a recovery has moved it to {checksum_address(successor)}"
     raise Refused("account-moved", message)
 
 
 def _check_grant(change: Change, state: StateReader) -> None:
-    """Check that only listed or new accounts get a permission (TRE-4)."""
+    """Check that each account that gets a permission is on the member list or unused (TRE-4)."""
     for account in grantees_of(change):
         _check_not_retired(account, state)
         if not records.is_on_member_list(account, state):

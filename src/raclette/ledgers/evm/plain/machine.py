@@ -1,8 +1,12 @@
 """Transaction execution of the plain EVM interpreter (Yellow Paper, 6).
 
-A *machine* executes one block: it validates each transaction, charges its fee and starts its outermost call. Writes
-collect in the *world*, the journalled state, until `changes` returns them. A *flaw* makes a transaction invalid in any
-state, and an *obstacle* in the current one; either is returned as a `Refusal`, a reason code.
+This is everything around the bytecode loop, which is `execute`. A machine serves one block. For each transaction (a
+`Message`), it checks validity, charges for the whole gas limit, runs the outermost call, pays back the unused gas and
+pays the block's beneficiary. A `Reader` supplies the parent's state; writes collect in `World` until `changes` returns
+them.
+
+An invalid transaction changes nothing and yields a `Refusal`, a reason code: from `flaw` if it is invalid in any state,
+or from `obstacle` if in the current one. A valid one yields a `Result`, and pays its fee even if its call fails.
 """
 
 from collections.abc import Mapping
@@ -58,7 +62,7 @@ class PlainMachine:
         precompiles: Mapping[bytes, Precompile] | None = None,
     ) -> None:
         """Set up a block. `precompiles` replace the fork's, and a `watcher` traces the execution."""
-        if fork < Fork.LONDON:
+        if fork < Fork.LONDON:  # forks compare by age, and London introduced the base fee (EIP-1559)
             environment = environment._replace(base_fee=0)
         self._fork = fork
         self._prices = prices_of(fork, environment.code_max)  # `code_max` overrides the fork's limit of code size
@@ -66,7 +70,7 @@ class PlainMachine:
         self._reader = reader
         self._world = World(fork, reader)
         self._is_interrupted = False
-        self._gas_left = environment.gas_limit
+        self._gas_left = environment.gas_limit  # what the block's remaining transactions may use
         self._watcher = watcher
         self._precompiles = precompiles or precompiles_of(fork)
         # The dispatch table, indexed by opcode.
@@ -95,12 +99,14 @@ class PlainMachine:
         if refusal is not None:
             return refusal
         world.begin()  # resets what lasts for one transaction: journal, logs, refund and accessed addresses
-        price = min(message.max_fee, environment.base_fee + message.max_priority_fee)
+        price = min(message.max_fee, environment.base_fee + message.max_priority_fee)  # wei per gas
+        # Blob gas (EIP-4844) has its own price, and none of it is paid back.
         cost = message.gas * price + blob_gas(message) * environment.blob_base_fee
         world.change(message.sender, nonce=sender.nonce + 1, balance=sender.balance - cost)
         self._warm_up(message)
         for authorization in message.authorizations or ():
             self._authorize(authorization)
+        # A failed call reverts only its own writes; the fee, nonce and authorizations above stay.
         result = self._run_outermost_call(message, price)
         gas_used, gas_before_refunds = self._gas_used(message, result)
         world.credit(message.sender, (message.gas - gas_used) * price)
@@ -111,7 +117,10 @@ class PlainMachine:
         return self._result(message, result, gas_used, gas_before_refunds)
 
     def _transact_free(self, message: Message) -> Result:
-        """Execute a message without a fee, as for `eth_call`. A sender that cannot afford the value is topped up."""
+        """Execute a message without a fee, as for `eth_call`. A sender that cannot afford the value is topped up.
+
+        It skips `obstacle` and uses none of the block's gas, but its writes stay in the world like any others.
+        """
         world = self._world
         world.begin()
         sender = world.account(message.sender)
@@ -139,6 +148,7 @@ class PlainMachine:
     def _gas_used(self, message: Message, result: CallResult) -> tuple[int, int]:
         """Return the gas charged, and the gas before refunds."""
         gas_used = message.gas - result.gas  # `result.gas` is the gas left over
+        # Refunds, as for cleared storage, are capped at a fraction of the gas used (EIP-3529).
         refund = min(self._world.refund, gas_used // self._prices.refund_divisor)
         floor = floor_gas(message, self._fork)  # the minimum charge for the transaction's data (EIP-7623)
         return max(gas_used - refund, floor), max(gas_used, floor)
@@ -164,6 +174,7 @@ class PlainMachine:
         return self._world.changes()
 
     def _context(self, origin: bytes, price: int, blobs: tuple[bytes, ...] = ()) -> TransactionContext:
+        """Return what a transaction's calls share. The opcodes ORIGIN, GASPRICE and BLOBHASH read the arguments."""
         fork = self._fork
         return TransactionContext(
             fork,
@@ -212,16 +223,16 @@ class PlainMachine:
         world.change(authority, nonce=nonce + 1, code=b"" if authorization.is_revocation else DELEGATION + address)
 
     def _run_outermost_call(self, message: Message, price: int) -> CallResult:
-        """Execute the outermost call or creation."""
+        """Execute the outermost call or creation. `price` is only for contracts to read; nothing is charged here."""
         world, to, data = self._world, message.to, message.data
         gas = message.gas - intrinsic_gas(message, self._fork)
         context = self._context(message.sender, price, message.blobs or ())
-        context.may_create = message.may_create
+        context.may_create = message.may_create  # if False, CREATE and CREATE2 halt their frame
         if to is None:
             to = created_address(message.sender, message.nonce)
-            obstacle = "address-taken" if world.is_taken(to) else None
+            collision = "address-taken" if world.is_taken(to) else None
             world.warm[to] = True
-            # The transaction's data runs as init code. With an `obstacle`, the call fails at once.
+            # The data runs as init code. A collision fails the call at once, but the transaction stays valid.
             call = Call(
                 "CREATE",
                 message.sender,
@@ -231,10 +242,11 @@ class PlainMachine:
                 data=b"",
                 value=message.value,
                 gas=gas,
-                obstacle=obstacle,
+                obstacle=collision,
             )
             return execute(context, call, self._watcher)
         code = world.code(to)
+        # Code of the form DELEGATION + address, which `_authorize` writes, stands for the code at that address.
         delegate = delegate_of(code.raw) if self._fork >= Fork.PRAGUE else None
         if delegate is not None:
             world.warm[delegate] = True
