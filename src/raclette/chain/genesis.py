@@ -7,16 +7,18 @@
      "extraData": "0x5261636c65747465", "coinbase": "0x...", "nonce": "0x0000000000000000",
      "alloc": {"0x<address>": {"balance": "100000000000000000000"}}}
 
-Numbers may be JSON integers, decimal strings or 0x strings. Block 0 is hashed as in geth, but its `mixHash` is
-keccak256 of the canonical JSON. The genesis hash thus commits to protocol and parameters, and nodes with different
-rules never become peers.
-
-Accounts are hashed as written, so the balances `100` and `"0x64"` give two different chains. With `"spelling": "free"`,
-`mixHash` omits the accounts and only the state root covers them, so the notation no longer matters. That is opt-in,
-because old and new versions must compute the same hash from an existing file.
-
 The *protocol* is the consensus protocol, the *ledger* the application that executes transactions, and `alloc` its
-initial accounts. A `path` names a value of the file in error messages.
+initial accounts. Numbers may be JSON integers, decimal strings or 0x strings. `Genesis.from_json` parses the file, and
+`make_genesis_block` turns the result into block 0. Ledgers parse `alloc` themselves, with `quantity`, `address` and
+`owners_of`. An argument `path`, such as "config.chainId", only names the value in error messages.
+
+Nodes become peers only if their block 0 has the same hash, so that hash must cover the chain's rules. Ethereum's header
+has no field for them, so we put a hash of the document (`Genesis.digest`) into the field `mixHash`. The optional
+top-level key "spelling" says whether this hash includes `alloc`:
+
+- "fixed": it does, so the balances `100` and `"0x64"` give two different chains. This is the default, because all
+  versions must compute the same hash from an existing file.
+- "free": it does not. Only the state root covers the accounts, so their notation does not matter.
 """
 
 import json
@@ -81,7 +83,7 @@ class Genesis:
     base_fee: int = 0
     nonce: bytes = ZERO_NONCE
     spelling: str = SPELLINGS[0]
-    # Paths of the ignored keys of other clients.
+    # The file's keys that were ignored, such as geth's "config.ethash". Reported to the user, but not hashed.
     unused: tuple[str, ...] = field(default=(), compare=False)
 
     @classmethod
@@ -99,7 +101,8 @@ class Genesis:
         An invalid protocol or ledger becomes "". Raises ConfigError if `source` is not a JSON object.
         """
         loaded = source if isinstance(source, Mapping) else _load(source)
-        # Remove the keys that only geth or Besu use; `unused` lists their paths.
+        # Remove the keys that only the Ethereum clients geth and Besu use. This also corrects the letter case of known
+        # keys, and moves fork settings into the parameters of the ledger "evm". `_KEYS` is at the end of this file.
         data, unused = foreign_genesis.strip_ignored_keys(loaded, _KEYS, _CONFIG_KEYS)
         _check_keys(data, _KEYS, "", mistakes)
         fields: dict[str, Any] = {"protocol": "", "ledger": "", "unused": unused}
@@ -107,8 +110,8 @@ class Genesis:
         config = mistakes.attempt(_section, data.get("config", {}), "config")
         if config is not None:
             _check_keys(config, _CONFIG_KEYS, "config.", mistakes)
-            # A file with neither protocol nor ledger is taken for one of geth or Besu, and gets one error that explains
-            # what to add. The exception is an empty `config` in a file without ignored keys.
+            # The file is meant for Raclette if it names a protocol or a ledger, or if it literally has `"config": {}`
+            # and no ignored key. Any other is taken for geth's or Besu's, and gets one error that says what to add.
             if config.keys() & {"protocol", "ledger"} or (not unused and not config and "config" in data):
                 fields |= _protocol_and_ledger(config, mistakes)
             else:
@@ -119,6 +122,7 @@ class Genesis:
                 fields[name] = mistakes.attempt(parse, data[key], key)
         # Drop and report the accounts with values that are not *plain*: floats, non-JSON types, or too deep nesting.
         fields["alloc"] = plain_accounts(fields.get("alloc") or {}, mistakes)
+        # None marks a value that failed to parse; its field keeps the default.
         return cls(**{name: value for name, value in fields.items() if value is not None})
 
     def to_json(self) -> dict[str, Any]:
@@ -127,6 +131,7 @@ class Genesis:
 
     def _json_without_alloc(self) -> dict[str, Any]:
         """Return `to_json` without `alloc`, which sorts before all other keys."""
+        # The default must stay implicit: a further key would change the `digest` of existing chains.
         spelling = {} if self.spelling == SPELLINGS[0] else {"spelling": self.spelling}
         return spelling | {
             "config": {
@@ -154,7 +159,7 @@ class Genesis:
             without_alloc = json.dumps(self._json_without_alloc(), **_CANONICAL_OPTIONS).encode()
             if self.spelling == "free":
                 return keccak256(without_alloc)
-            # Splice `alloc` in as the first key; `without_alloc[1:]` drops the opening brace.
+            # `alloc` can be huge, so it has a faster encoder. Splice it in as the first key; [1:] drops the "{".
             return keccak256(b'{"alloc":' + _canonical_alloc(self.alloc) + b"," + without_alloc[1:])
         except (TypeError, ValueError):
             # Find the offending value: `check_plain` raises ConfigError with its path.
@@ -172,6 +177,7 @@ def _canonical_alloc(alloc: Mapping[str, Any]) -> bytes:
     """
     try:
         text = orjson.dumps(alloc if type(alloc) is dict else dict(alloc), option=orjson.OPT_SORT_KEYS)
+        # The markers: any escape, DEL (which only `json` escapes), and a null that could have been a NaN.
         if text.isascii() and not any(marker in text for marker in (b"\\", b"\x7f", b"null")):
             return text
     except TypeError:
@@ -196,7 +202,9 @@ def make_genesis_block(
         mix_hash=genesis.digest,
         nonce=genesis.nonce,
         base_fee=genesis.base_fee,
-        later=optional_members(ledger).later_fields(0, genesis.timestamp),  # how many post-London fields it has
+        # How many of the fields that Ethereum added after London this header has. The ledger decides, by number (0)
+        # and time; `optional_members` supplies a default for a ledger without this method.
+        later=optional_members(ledger).later_fields(0, genesis.timestamp),
     )
     return Block(header), state
 
@@ -209,7 +217,7 @@ def _initial_state(ledger: Ledger, alloc: Mapping[str, Any]) -> dict[bytes, byte
         mistakes = ErrorCollector()
         for account, entry in sorted(alloc.items()):
             mistakes.attempt(ledger.genesis, {account: entry})
-        mistakes.add(str(combined_error))  # an error about several accounts, not about any single one
+        mistakes.add(str(combined_error))  # may concern several accounts together; ignored if already recorded
         raise mistakes.error() from None
 
 
@@ -252,6 +260,7 @@ def owners_of(alloc: Mapping[str, Any]) -> list[bytes]:
         # The fast parser returns None for anything unusual; the slow one then accepts it or names the error.
         owners += parse_addresses(chunk) or [address(text, f"alloc.{text}") for text in chunk]
     if len(set(owners)) < len(owners):
+        # Two keys spell the same address, for example in different letter case. Name the earlier one.
         last_text = dict(zip(owners, alloc, strict=True))
         duplicate = next(text for owner, text in zip(owners, alloc, strict=True) if last_text[owner] != text)
         raise ConfigError(f"alloc.{duplicate}: duplicate address in alloc")
@@ -370,6 +379,7 @@ def _short_repr(value: Any) -> str:
     return text if len(text) <= 60 else text[:57] + "..."
 
 
+# Includes the names imported from `chain.presets`, which are only re-exported.
 __all__ = [
     "CHAIN_ID_DEFAULT",
     "EXTRA_DATA_DEFAULT",

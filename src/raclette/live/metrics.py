@@ -4,9 +4,13 @@ It serves a node or a *tracker* (a directory server of peers). It runs on the ev
 that does their I/O, so it never sees a half-handled event. `/live` answers while the loop runs; `/ready` returns 200 or
 503 for load balancers.
 
-Names follow Prometheus' rules (base units, `_total` for counters); docs/reference/node-metrics.md lists them. The
-*gate* verifies received frames, a *lane* is a send queue of one priority, and a *term* is the period of one validator
-set. A *condition* is a named health problem, and `LEVEL` is the healthy state.
+At each scrape, a collector turns counters that the host and its transport keep anyway into metrics, and `MetricsServer`
+serves their text. docs/reference/node-metrics.md lists them. The library appends `_total` to each counter's name.
+
+- A *link* is an authenticated connection to a peer, and a *frame* one message on it.
+- A *lane* is a link's send queue of one priority. The *gate* verifies received frames before the node handles them.
+- A *term* is the period of one validator set.
+- A *condition* is a named health problem. `LEVEL` is not a severity, but the name of the healthy state.
 """
 
 import asyncio
@@ -37,9 +41,10 @@ SYNC_SECONDS_BUCKETS = (0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.5,
 # Histogram buckets for verifying frames, which range from one vote to a block full of transactions.
 GATE_SECONDS_BUCKETS = (0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.05, 0.1, 0.5)
 
+# Limits on a request's header, and on the time for the request and its response together.
 REQUEST_BYTES_MAX = 8_192
 REQUEST_SECONDS_MAX = 5.0
-# These connections are within the file descriptors that `process_limits.RESERVED_FILES` reserves.
+# Open HTTP connections. They must fit into the file descriptors that `process_limits.RESERVED_FILES` reserves.
 CONNECTIONS_MAX = 16
 # Largest share of the loop's time for rendering metrics; more frequent scrapes get the cached page.
 RENDER_SHARE = 0.1
@@ -47,7 +52,7 @@ _TEXT = "text/plain; charset=utf-8"
 
 
 class HostCollector(Collector):
-    """Collector that reads a host, its transport and its node's read-only `view` at each scrape."""
+    """A node's metrics. Those of chain and mempool come from its read-only `view`, and are omitted without one."""
 
     def __init__(self, host: LiveHost, transport: TlsTransport, view: NodeView | None) -> None:
         self._host = host
@@ -84,6 +89,7 @@ class HostCollector(Collector):
     def _process_metrics(self) -> Iterator[Metric]:
         host = self._host
         yield GaugeMetricFamily("raclette_loop_lag_seconds", "How late the event loop last was", host.loop_lag_seconds)
+        # `effects` holds back the node's actions, such as sending a vote, until the writes before them are durable.
         yield GaugeMetricFamily("raclette_effects_waiting", "Actions that wait for an fsync", len(host.effects))
         yield GaugeMetricFamily(
             "raclette_gate_backlog_frames", "Frames awaiting verification", host.scheduler.backlog_frames
@@ -102,14 +108,14 @@ class HostCollector(Collector):
         if monitor.conditions.word == LEVEL:  # `word` is the overall health state
             active.add(LEVEL)
         condition = GaugeMetricFamily("raclette_condition", "1 for each active health state", labels=["name"])
-        for name in (LEVEL, *monitor.conditions.names):
+        for name in (LEVEL, *monitor.conditions.names):  # inactive conditions are exported too, as 0
             condition.add_metric([name], int(name in active))
         yield condition
         behind = max(0, facts.highest - facts.height)  # the height that peers credibly claim, less ours
         yield GaugeMetricFamily("raclette_blocks_behind", "Blocks behind the peers' height", behind)
         yield CounterMetricFamily("raclette_view_changes", "Leaders abandoned", monitor.view_changes)
         yield CounterMetricFamily("raclette_votes", "Votes sent", facts.votes_cast)
-        if facts.term is not None:
+        if facts.term is not None:  # None under a protocol without terms
             yield GaugeMetricFamily("raclette_term", "Number of the current term", facts.term)
             yield GaugeMetricFamily("raclette_validators", "Validators of the current term", len(facts.voters))
             role = GaugeMetricFamily("raclette_role", "1 for this node's role in the current term", labels=["name"])
@@ -125,7 +131,7 @@ class HostCollector(Collector):
                 last_copy_time(folder),
             )
         if facts.clock_offset is not None:
-            offset = facts.clock_offset / SECOND
+            offset = facts.clock_offset / SECOND  # from nanoseconds
             yield GaugeMetricFamily(
                 "raclette_clock_offset_seconds", "Lead of this clock over the peers' clocks", offset
             )
@@ -181,7 +187,7 @@ def _link_metrics(transport: TlsTransport) -> Iterator[Metric]:
 
 def _mempool_metrics(stats: Mapping[str, int]) -> Iterator[Metric]:
     waiting = GaugeMetricFamily("raclette_mempool_transactions", "Transactions in the mempool", labels=["state"])
-    for state in ("pending", "queued"):
+    for state in ("pending", "queued"):  # as in geth: executable now, or waiting for an earlier nonce
         waiting.add_metric([state], stats[state])
     yield waiting
     yield GaugeMetricFamily("raclette_mempool_transactions_max", "Capacity of the mempool", stats["limit"])
@@ -230,6 +236,7 @@ def make_registry(host: LiveHost, transport: TlsTransport, view: NodeView | None
     gate = Histogram(
         "raclette_gate_seconds", "Duration of a batch of frame checks", buckets=GATE_SECONDS_BUCKETS, registry=registry
     )
+    # A histogram needs every sample, so it cannot be read at a scrape. The host reports each through these callbacks.
     host.effects.observe_sync_seconds = sync.observe
     host.scheduler.observe_job_seconds = gate.observe
     registry.register(HostCollector(host, transport, view))
@@ -240,6 +247,7 @@ class MetricsServer:
     """A minimal HTTP/1.1 server, one request per connection.
 
     A new connection is always accepted. A full server closes the oldest connection of the IP network that has the most.
+    Idle connections from one network (IPv4 /24, IPv6 /64) thus cannot lock out a scraper in another.
     """
 
     def __init__(self, render: Callable[[], bytes], readiness: Callable[[], tuple[bool, str]] | None = None) -> None:
@@ -249,10 +257,10 @@ class MetricsServer:
         self._server: asyncio.Server | None = None
         # The client's network of each open connection, oldest first.
         self._open: dict[asyncio.StreamWriter, str] = {}
-        # The cached page and its expiry.
+        # The last body of `/metrics`, and the `time.monotonic()` until which it is reused.
         self._cached_page = b""
         self._fresh_until = 0.0
-        self.port = 0
+        self.port = 0  # the bound port, once `start` has run
 
     @classmethod
     def of(cls, registry: CollectorRegistry, host: LiveHost | None = None) -> "MetricsServer":
@@ -270,12 +278,13 @@ class MetricsServer:
 
         `awaits_address` allows an IP address that the machine does not have yet.
         """
+        # "metrics.listen" is the setting that an error message names.
         listener = bind(host, port, "metrics.listen", awaits_address=awaits_address)
         self.port = int(listener.getsockname()[1])
         self._server = await asyncio.start_server(self._serve, sock=listener, limit=REQUEST_BYTES_MAX)
 
     async def stop(self) -> None:
-        """Close. Idempotent."""
+        """Stop listening, without waiting for open requests. Idempotent."""
         if self._server is not None:
             self._server.close()
             self._server = None
@@ -326,6 +335,7 @@ class MetricsServer:
         return "404 Not Found", _TEXT, b"GET /metrics, /live or /ready\n"
 
     def _render_cached(self) -> bytes:
+        """Return the metrics page. At a `RENDER_SHARE` of 0.1, one that took 20 ms to render is valid for 200 ms."""
         began = time.monotonic()
         if began >= self._fresh_until:
             self._cached_page = self._render()

@@ -1,8 +1,14 @@
 """Account keys, addresses and recoverable signatures on secp256k1, as in Ethereum.
 
-An account is a 32-byte secret. Its address is the last 20 bytes of keccak256 of the public point, which can be
-recovered from a signature with its `y_parity` bit. Nonces follow RFC 6979, so signing needs no randomness; `s` is in
-the lower half (EIP-2), so a signature has one valid form. The caller supplies the entropy for new keys.
+An account's private key is a 32-byte secret, and its public key a *point* (x, y) of the curve. Its address is the last
+20 bytes of keccak256(x, y), written below as `keccak256(point[1:])[12:]`. Transactions name no sender: the public key
+is *recovered* from the signed digest and the ECDSA signature (r, s), whose extra bit `y_parity` selects one of two
+possible keys. A *compact* signature is these three values in 65 bytes.
+
+ECDSA's one-time number (nonce) is derived by RFC 6979, so signing needs no randomness. Both s and CURVE_ORDER - s would
+be valid; signing gives the lower (EIP-2), but recovery accepts either, so callers must check `LOW_S_MAX`.
+
+The last part of the file prints and parses addresses. Their checksum (EIP-55) is the case of the hex letters.
 
 Source: SEC 1 v2.0, section 4.1; Ethereum Yellow Paper, appendix F; EIP-2; EIP-55. libsecp256k1 does the arithmetic and
 releases the GIL.
@@ -32,6 +38,7 @@ CURVE_ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
 # Largest s that EIP-2 accepts.
 LOW_S_MAX = CURVE_ORDER // 2
 # A recovery id holds the parity of y, and whether x is r or r + CURVE_ORDER (SEC 1 v2.0, section 4.1.6).
+# It is the last byte of a compact signature. The ids 0 and 1 are `y_parity`; signing practically never gives 2 or 3.
 _RECOVERY_ID_MAX = 3
 # `SECP256K1_EC_UNCOMPRESSED` and the C types of secp256k1.h.
 _UNCOMPRESSED = 2
@@ -76,6 +83,7 @@ class AccountKey:
         """Derive a new key from at least 32 random bytes. Raises Misuse if there are fewer."""
         if len(entropy) < SECRET_BYTES:
             raise Misuse(f"a new key needs {SECRET_BYTES} bytes of entropy, not {len(entropy)}")
+        # The prefix separates this hash from other uses of the entropy. The result lies in [1, CURVE_ORDER).
         number = int.from_bytes(keccak256(b"raclette new key" + entropy)) % (CURVE_ORDER - 1) + 1
         return cls(number.to_bytes(SECRET_BYTES))
 
@@ -88,6 +96,7 @@ class AccountKey:
         """Sign 32 bytes and return r (32), s (32) and y_parity (1). Raises Misuse."""
         if len(digest) != 32:
             raise Misuse(f"a digest is 32 bytes, not {len(digest)}")
+        # `verify=False` skips the library's check of the signature that it has just made.
         signature, y_parity = recovery.sign(digest, self.secret, self._extra_entropy(), verify=False)
         return signature + bytes((y_parity,))
 
@@ -146,13 +155,15 @@ def _signer(digest: bytes, signature: bytes) -> bytes:
     except IndexError:
         point = ffi.new(_POINT)
         buffers = ffi.new(_SIGNATURE), ffi.new(_PUBLIC_KEY), point, ffi.new(_SIZE, len(point)), ffi.buffer(point)
+    # The library's internal forms of signature and key, the output array, its length, and a Python view of that array.
+    # After an error they are garbage-collected instead of returning to the pool.
     parsed, key, point, size, point_bytes = buffers
     if not lib.secp256k1_ecdsa_recoverable_signature_parse_compact(ctx, parsed, bytes(signature), recovery_id):
         raise DecodeError("bad-signature", "r or s is not below the curve's order")
     if not lib.secp256k1_ecdsa_recover(ctx, key, parsed, bytes(digest)):
         raise DecodeError("bad-signature", "public key recovery failed")
     lib.secp256k1_ec_pubkey_serialize(ctx, point, size, key, _UNCOMPRESSED)  # sets `size` to 65 again
-    signer: bytes = point_bytes[:]
+    signer: bytes = point_bytes[:]  # copy before another call can reuse the buffer
     _spare_buffers.append(buffers)
     return signer
 
@@ -207,17 +218,22 @@ _FROM_8 = bytes(0x20 if chr(code) in "89abcdef" else 0 for code in range(256))
 def checksum_address(address: bytes) -> str:
     """Return the address in EIP-55 checksummed hex."""
     text = address.hex().encode()
-    return "0x" + _with_capitals(text, keccak256(text)[:ADDRESS_BYTES])
+    return "0x" + _with_capitals(text, keccak256(text)[:ADDRESS_BYTES])  # one nibble of the hash per hex digit
 
 
 def _with_capitals(text: bytes, digest: bytes) -> str:
     """Capitalise each letter of hex `text` whose nibble in `digest` is 8 or more."""
+    # Big integers handle all characters at once: the AND leaves 0x20 where both tests hold, and XOR flips that case.
     capitals = int.from_bytes(text.translate(_LETTERS)) & int.from_bytes(digest.hex().encode().translate(_FROM_8))
     return (int.from_bytes(text) ^ capitals).to_bytes(len(text)).decode()
 
 
 def parse_addresses(texts: list[str]) -> list[bytes] | None:
-    """Parse many addresses quickly; None unless all have 0x and are all lower case or all checksummed."""
+    """Parse many addresses quickly; None unless all have 0x and are all lower case or all checksummed.
+
+    All texts are decoded as one hex string, printed again, and compared with the input. None does not mean that one is
+    invalid: the caller must then try `parse_address` on each.
+    """
     joined, width = "".join(texts), 2 * ADDRESS_BYTES
     digits = joined.replace("0x", "")
     try:
@@ -255,11 +271,12 @@ def parse_address(text: str) -> bytes:
         return _from_icap(digits)
     digits = digits[2:] if digits[:2] in ("0x", "0X") else digits
     shown = text if len(text) <= _SHOWN_MAX else text[:12] + "…"
-    if non_hex := digits.lstrip(hexdigits)[:1]:
+    if non_hex := digits.lstrip(hexdigits)[:1]:  # the first character that is no hex digit
         raise DecodeError("address", f"{shown!r} is not hexadecimal: it has {non_hex!r}")
     if len(digits) != 2 * ADDRESS_BYTES:
         raise DecodeError("address", f"{shown!r} has {len(digits)} digits; expected {2 * ADDRESS_BYTES}")
     address = bytes.fromhex(digits)
+    # An address in only one case, or without letters, carries no checksum.
     is_mixed_case = not digits.islower() and not digits.isupper() and not digits.isdecimal()
     if is_mixed_case and checksum_address(address) != "0x" + digits:
         raise DecodeError("address", f"{shown!r} fails its EIP-55 checksum; {checksum_address(address)} would pass")

@@ -1,7 +1,8 @@
 """CSV files that are safe to open in a spreadsheet, and the exports of election results and account histories.
 
-A spreadsheet evaluates cells that look like formulas, and converts text that looks like a number or date. A leading
-apostrophe prevents both.
+Exports contain text that others wrote, such as an election's answers. A spreadsheet would run "=1+1" as a formula, and
+turn "007" into 7. A leading apostrophe prevents both. `to_csv` guards every cell against formulas (`as_cell`). It
+cannot know which cells are meant as numbers, so callers pass those that must stay text through `as_text`.
 
 The exports take a node's JSON responses: the query `tally` for an ordinary poll, the query `secret_election` for an
 election with encrypted ballots, and the RPC method `raclette_history` for an account's transactions. An election's
@@ -29,18 +30,22 @@ _MONTH = (
     "jan(uary?)?|feb(ruary?)?|mar(ch)?|märz?|mrz|apr(il)?|ma[iy]|jun[ei]?|jul[iy]?|aug(ust)?|sep(t|tember)?"
     "|(oct|okt)(ober)?|nov(ember)?|de[cz](ember)?"
 )
+# Any run of digits and of the punctuation in numbers, dates and prices.
 _FIGURES = r"[\d\s.,:/%()$€£+-]*"
 # Figures, then perhaps a month, an exponent's "e" or an ISO time's "T12:", then perhaps "am" or "pm".
 _NUMERIC = rf"{_FIGURES}(({_MONTH}|e|t\d\d:){_FIGURES})?([ap]m{_FIGURES})?"
+# The lookahead demands a digit: "jan-2", "1e5" and "3 pm" match, but "May" does not.
 _AUTO_CONVERTED = re.compile(rf"true|false|wahr|falsch|(?=\D*\d){_NUMERIC}", re.IGNORECASE)
 # The label of the blank votes among a question's answers.
 BLANK = "(blank)"
-# The fields of a question's result that are repeated in each of its rows. `unit` is "heads" or "weights". In that unit,
-# `counted` = `decided` + `abstaining` + `empty`. `replaced` counts ballots whose voters voted again.
+# The fields of a question's result that are repeated in each of its rows. `unit` is "heads" if each of the `ballots`
+# counts once, or "weights". In that unit, `counted` is the sum of `abstaining` (chose an answer such as "Abstain"),
+# `empty` (chose none) and `decided` (all others). `replaced` counts ballots whose voters voted again.
 _TOTAL_FIELDS = ("unit", "ballots", "counted", "decided", "abstaining", "empty", "replaced")
 # The fields of a history entry that are exported unchanged.
 _COPIED_FIELDS = ("block", "final", "transaction", "succeeded", "kind", "direction", "from", "to")
 # `coins` is the amount as a number; `exact` is text, in wei (10**-18 coins) or in a token's smallest units.
+# `_history_cells` must yield its cells in this order.
 HISTORY_COLUMNS = ("time_utc", *_COPIED_FIELDS, "coins", "exact", "token", "token_id", "note")
 
 
@@ -78,6 +83,7 @@ def to_csv(rows: Iterable[Sequence[object]], separator: str = ",", notes: Sequen
 
 
 def _with_notes(rows: Iterable[Sequence[object]], notes: Sequence[str]) -> Iterator[Sequence[object]]:
+    """Yield the rows, and then each note padded to the width of the last row."""
     width = 1
     for row in rows:
         width = len(row)
@@ -92,6 +98,7 @@ def _csv_field(value: object, separator: str) -> str:
         # A spreadsheet may split this file at commas instead, so a formula after a comma gets an apostrophe too.
         text = text.replace(".", ",") if isinstance(value, Amount) else re.sub(f",{_BEFORE_SIGN}", ",'", text)
     # Quote a text with either separator, since LibreOffice by default splits at both commas and semicolons.
+    # Line breaks need no quotes: `as_cell` has replaced them.
     return '"' + text.replace('"', '""') + '"' if re.search('[",;]', text) else text
 
 
@@ -103,6 +110,7 @@ def _result_cells(response: Mapping[str, Any], index: int, answer: str, *, is_bl
     """
     if not response.get("results"):
         return dict.fromkeys(("winner", "share", "decided_share", *_TOTAL_FIELDS))
+    # "lines" has a row per answer. "winners" are certain of a place, and the "tied" compete for the remaining ones.
     result = response["results"][index]
     # Find the blank votes by their position, the last, since a real answer could also be named "(blank)".
     line = result["lines"][-1] if is_blank else next(row for row in result["lines"] if row["answer"] == answer)
@@ -112,7 +120,7 @@ def _result_cells(response: Mapping[str, Any], index: int, answer: str, *, is_bl
 
 
 def _table_of(rows: Sequence[Mapping[str, object]], notes: Sequence[str]) -> bytes:
-    """Encode rows as CSV, with the keys of the first row as the header."""
+    """Encode rows as CSV, with the keys as the header. There must be a row, and all need the same keys in order."""
     return to_csv([list(rows[0]), *(list(row.values()) for row in rows)], notes=notes)
 
 
@@ -146,9 +154,10 @@ def secret_counts(status: Mapping[str, Any]) -> Iterator[tuple[str, list[tuple[s
 
 def secret_tally_csv(status: Mapping[str, Any], notes: Sequence[str] = ()) -> bytes:
     """Encode the answer to the query `secret_election` with its `electorate` and `results`, one row per answer."""
+    # Cells repeated in every row: how many may vote and have voted, and the total weight of each of these groups.
     shared = {name: status.get(name) for name in ("phase", "voters", "voted", "weight", "voted_weight")}
     electorate = status.get("electorate")
-    # The voter list as it was when the election opened, and the corrections since.
+    # The voter list as it was when the election opened, and the corrections since. Empty cells without `electorate`.
     for part in ("opening", "added", "removed"):
         shared |= {f"{part}_{unit}": electorate and electorate[part][unit] for unit in ("voters", "weight")}
     rows = []
@@ -172,7 +181,8 @@ def history_csv(
 ) -> bytes:
     """Encode entries of `raclette_history` in chronological order. `entries` come newest first.
 
-    `currency`, the chain's own name for its coin, adds a column, and so does a zone other than UTC.
+    `currency`, the chain's own name for its coin, adds a column and renames "coins" to "amount". A zone other than
+    UTC adds a column with the local time.
     """
     titles = ["amount" if currency and title == "coins" else title for title in HISTORY_COLUMNS]
     if currency:
@@ -184,7 +194,7 @@ def history_csv(
 
 
 def _history_cells(entry: Mapping[str, Any], currency: Currency | None, zone: tzinfo) -> Iterator[object]:
-    amount, token = int(entry["amount"]), entry["token"]
+    amount, token = int(entry["amount"]), entry["token"]  # the token's contract, or None for the chain's own coin
     yield format_time(entry["time"], WITHOUT_ZONE, UTC)
     yield from (entry[name] for name in _COPIED_FIELDS)
     # The columns `coins` and `exact`. A spreadsheet rounds a number to 15 digits, so the exact amount gets a unit, and

@@ -2,6 +2,15 @@
 
 These are the base classes of both translators from Python's syntax tree to IR text: `compiler.kernels` for fixed-width
 integers and `compiler.arrays` for numpy arrays. The subclasses add types, expressions and assignments.
+
+IR has no nested statements. A function is a list of *basic blocks*: a label, instructions, and one *terminator* (a
+branch or return). `Builder` collects these as lines of text, and `Flow` walks the syntax tree. `if c: f()` becomes:
+
+      br i1 %c, label %then.1, label %after.3
+    then.1:
+      call void @f()
+      br label %after.3
+    after.3:
 """
 
 import ast
@@ -13,6 +22,7 @@ from typing import Generic, NoReturn, TypeVar
 V = TypeVar("V")
 
 # LLVM's instructions for the operators that are the same for signed and unsigned integers of any width.
+# Division, remainder and right shift depend on the sign, so they are left to the subclasses.
 ARITHMETIC = {
     ast.Add: "add",
     ast.Sub: "sub",
@@ -32,11 +42,12 @@ def alignment(bits: int) -> int:
 class Builder:
     """The IR builder of one function. Instructions after a block's terminator are dropped.
 
-    A condition is the text of an `i1`: a name (`%…`) or a constant.
+    A *condition* is the text of a one-bit operand (`i1`): a name such as "%v.7" if it is computed at run time, or a
+    decimal number if it is known during translation.
     """
 
     def __init__(self) -> None:
-        # The stack allocations, which go to the start of the function, and the lines of its body.
+        # The output. A subclass assembles the function from the stack allocations, which come first, and the body.
         self._allocas: list[str] = []
         self._lines: list[str] = []
         self._name_count = 0  # makes the names of values and labels unique
@@ -73,23 +84,28 @@ class Builder:
             self._terminated = True
 
     def _begin_block(self, label: str) -> None:
-        """Start the block `label`, falling through from the current block if that has no terminator."""
+        """Start the block `label`, falling through from the current block if that has no terminator.
+
+        If nothing has branched to `label` yet, the block is dead: `_terminated` stays set, and its code is dropped.
+        So a block's first incoming branch must be emitted before the block begins.
+        """
         self._branch(label)
         if label in self._branch_targets:
             self._lines.append(f"{label}:")
             self._terminated = False
 
     def _stack_slot(self, bits: int) -> str:
-        """Allocate a stack slot, which LLVM promotes to a register."""
+        """Return a pointer to a new mutable variable. IR names are assigned only once, but a slot can be rewritten."""
         name = f"%{self._new_name('place')}"
         self._allocas.append(f"  {name} = alloca i{bits}, align {alignment(bits)}")
         return name
 
     def _short_circuit(self, conditions: Iterable[str], *, stop_at: bool) -> str:
-        """Evaluate conditions with short-circuiting: return the first that equals `stop_at`, or the last.
+        """Emit `or` (`stop_at` is True) or `and` (False) over the conditions, and return the result's name.
 
         `conditions` must be lazy: producing an item emits its instructions, which belong after the previous branch.
         """
+        # Each operand overwrites the slot and, if it equals `stop_at`, skips the rest. The last one stored decides.
         slot, after = self._stack_slot(bits=1), self._new_name("known")
         for condition in conditions:
             next_test = self._new_name("further")
@@ -100,12 +116,16 @@ class Builder:
         return self._emit_named(f"load i1, ptr {slot}")
 
     def _all_of(self, conditions: Iterator[str], count: int) -> str:
-        """Combine the parts of a chained comparison such as `a < b < c`."""
+        """Return the `and` of the `count` lazy comparisons in a chain like `a < b < c`. One alone needs no branch."""
         return next(conditions) if count == 1 else self._short_circuit(conditions, stop_at=False)
 
 
 class Flow(Builder, ABC, Generic[V]):
-    """The translator of one function. Each `_do_…` handles one kind of statement, each `_get_…` one of expression."""
+    """The translator of one function's syntax tree.
+
+    Handlers are found by the lower-case name of a node's class: `_do_if` for the statement `ast.If`, `_get_call` for
+    the expression `ast.Call`. A subclass supports more syntax by defining more such methods.
+    """
 
     def __init__(self, node: ast.AST) -> None:
         super().__init__()
@@ -124,7 +144,7 @@ class Flow(Builder, ABC, Generic[V]):
 
     @abstractmethod
     def _call(self, node: ast.Call) -> list[V]:
-        """Translate a call into its results."""
+        """Emit a call and return the values that the function returns: none, one or several."""
 
     def _get(self, node: ast.expr) -> V:
         """Translate an expression with the method for its node type, such as `_get_binop` for `ast.BinOp`."""
@@ -142,7 +162,7 @@ class Flow(Builder, ABC, Generic[V]):
 
     def _translate_body(self, body: Iterable[ast.stmt]) -> None:
         for statement in body:
-            if self._terminated:
+            if self._terminated:  # the rest is unreachable, for example after `return`, and is not even checked
                 return
             self._node = statement
             method = getattr(self, f"_do_{type(statement).__name__.lower()}", None)
@@ -181,7 +201,7 @@ class Flow(Builder, ABC, Generic[V]):
         condition = self._truth(node.test)
         if condition.startswith("%"):
             self._branch_if(condition, body, after)
-        else:
+        else:  # a constant, as in `while True`
             self._branch(body if int(condition) else after)
         self._loop(node.body, body, test, after)
 

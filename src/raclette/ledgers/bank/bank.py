@@ -8,11 +8,16 @@ It follows Ethereum's rules for transfers (Yellow Paper, section 6; EIP-1559, EI
   beneficiary instead of being burnt, so `supply` changes by block rewards only and can be checked at every block.
 - Contract creation, blobs and delegations are refused. Data is a memo or a directory registration, or is ignored.
 
-`decode` runs all stateless checks once; `execute` only compares nonce, fee cap and balance.
+A node calls `decode` for a transaction's stateless checks, `admit` before it enters the mempool, and `execute` for each
+block. The *beneficiary* is the account that a block names for its fees and reward. A *memo* is an encrypted message.
 
-A *memo* is an encrypted message. The *directory* maps accounts to names and public keys. The validator registry, or
-*roll*, maps validators' nodes to the accounts whose stake they vote with. `alloc` is genesis' table of accounts.
-The state maps an address to its account, which `decode_account` returns as (nonce, balance).
+The state is one key-value map. `genesis` fills it from `alloc`, the genesis file's table of accounts. It holds:
+
+- accounts, by address. `decode_account` returns (nonce, balance), which is (0, 0) for a missing record;
+- the *directory* of accounts' names and public keys. A *registration* is a transaction to `DIRECTORY_ADDRESS`;
+- the validator registry, or *roll*, which maps validators' nodes to the accounts whose stake they vote with.
+  Transactions to `ROLL_ADDRESS` change it;
+- on a permissioned chain, the lists of who may do what (`ledgers.permissions`).
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -91,7 +96,7 @@ class Bank:
         self.permission_rules = self._read_permissions(parameters)
 
     def _read_permissions(self, parameters: Mapping[str, Any]) -> Permissions | None:
-        """Create the permission rules; a subclass passes its own checks. Raises ConfigError."""
+        """Return the access rules, or None if genesis sets none. A hook for subclasses. Raises ConfigError."""
         return read_permissions(parameters, contracts=self.has_contracts)
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
@@ -102,6 +107,7 @@ class Bank:
             nonce, balance = 0, _parse_balance_only(entry)
             if balance is None:
                 nonce, balance = _parse_account(entry, f"alloc.{text}")
+                # Writes the entry's "name" and "publicKey", if it has them, to `state`.
                 directory.publish_genesis(owner, entry, f"alloc.{text}", state)
             total += balance
             if nonce or balance:
@@ -118,7 +124,7 @@ class Bank:
             hash_, sender, detail = decode_authored(raw, self.chain_id, allow_unprotected=self._allow_unprotected)
         except DecodeError as error:
             raise Refused(error.reason, str(error)) from None
-        tip, cap = detail.max_priority_fee, detail.max_fee
+        tip, cap = detail.max_priority_fee, detail.max_fee  # wei per gas: on top of the base fee, and in total
         if detail.to is None:
             raise Refused("no-contracts", "contract creation refused: the bank has no contracts")
         if tip > cap:
@@ -127,12 +133,13 @@ class Bank:
                 f"max priority fee per gas higher than max fee per gas: address {checksum_address(sender)}, "
                 f"maxPriorityFeePerGas: {tip}, maxFeePerGas: {cap}",
             )
+        # `gas` is what the transaction will use and pay for; `detail.gas` is the limit that its sender signed.
         gas = gas_for(detail.to, detail.data, detail.access_list)
         if detail.gas < gas:
             raise Refused("intrinsic-gas", f"intrinsic gas too low: gas {detail.gas}, minimum needed {gas}")
         if detail.gas > self.gas_limit:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {detail.gas}, limit {self.gas_limit}")
-        # These two addresses take requests. Their data is parsed here only to refuse it if it is malformed.
+        # The two parsers below are called only to raise Refused for invalid data; execution parses it again.
         if detail.to == directory.DIRECTORY_ADDRESS:
             directory.parse_registration(detail.data, sender)
             if detail.value:
@@ -147,7 +154,7 @@ class Bank:
 
     @staticmethod
     def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
-        """Return the gas that such a transaction uses, for `eth_estimateGas`."""
+        """Expose the module's `gas_for` to callers that have only the ledger object, such as `eth_estimateGas`."""
         return gas_for(to, data, access_list)
 
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
@@ -162,7 +169,7 @@ class Bank:
         detail: EthereumTransaction = transaction.detail
         sender = transaction.sender
         next_nonce, balance = decode_account(state.get(sender))
-        if detail.nonce < next_nonce:
+        if detail.nonce < next_nonce:  # a higher nonce is fine: it waits in the mempool for its predecessors
             raise Refused("nonce-too-low", f"nonce too low: next nonce {next_nonce}, tx nonce {detail.nonce}")
         if self.permission_rules is not None:
             self.permission_rules.check(transaction, state)
@@ -172,7 +179,7 @@ class Bank:
                 f"max fee per gas less than block base fee: address {checksum_address(sender)}, "
                 f"maxFeePerGas: {detail.max_fee}, baseFee: {self.base_fee}",
             )
-        cost = detail.gas * detail.max_fee + detail.value
+        cost = detail.gas * detail.max_fee + detail.value  # EIP-1559 demands funds for the maximum, not the actual fee
         if cost > balance:
             raise Refused(
                 "insufficient-funds",
@@ -189,6 +196,7 @@ class Bank:
         """Execute in order and pay the reward. With `strict`, raise InvalidBlock before anything is written.
 
         `strict` means validating a block. Otherwise the block is being built, and invalid transactions are left out.
+        The decorator treats transactions without permission as invalid, and then applies changes of permissions.
         """
         # `BlockExecutor` buffers all changes. Its `finish` pays the reward and writes them to the state.
         block = BlockExecutor(context, state, self.chain_id, self.stakes_before(state))
@@ -198,7 +206,7 @@ class Bank:
             if block.gas_used + transaction.gas > gas_limit:
                 if strict:
                     raise InvalidBlock("gas-limit", f"transaction {len(included)} exceeds the block's {gas_limit} gas")
-                break
+                break  # the block is full; the remaining transactions are neither included nor refused
             reason = block.obstacle(transaction)  # why it cannot be executed now, or None
             if reason is None:
                 receipts.append(block.run(transaction))
@@ -212,7 +220,7 @@ class Bank:
         return result
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:
-        """Return the sum of all balances, in wei."""
+        """Return the sum of all balances, in wei, given all (key, value) pairs of the state."""
         return sum(decode_account(value)[1] for key, value in entries if directory.is_account_key(key))
 
     def stake(self, account: bytes, state: StateReader) -> int:
@@ -220,7 +228,10 @@ class Bank:
         return decode_account(state.get(account))[1]
 
     def stakes_before(self, state: StateReader) -> Callable[[bytes], int] | None:
-        """Return a stake lookup if `rollByStake` is set. `state` must not change until the block is executed."""
+        """Return account -> stake before the block, by which a full roll evicts; None without `rollByStake`.
+
+        The function reads `state` at each call, so it is valid only until the block's changes are written.
+        """
         return partial(self._stake_in, state) if self._roll_by_stake else None
 
     def _stake_in(self, state: StateReader, account: bytes) -> int:
@@ -231,6 +242,7 @@ class Bank:
 
         "balance" -> wei; "nonce" -> the next one; "account" -> {"balance", "nonce", "name", "public_key"}; "public_key"
         -> 33 bytes as 0x text, or None; "whois" (a name) -> {"address", "name", "public_key"} or None.
+        `path` is the query's name. On a permissioned chain, the access rules answer the query `PERMISSIONS`.
         """
         if path == PERMISSIONS and self.permission_rules is not None:
             return self.permission_rules.query(arguments, state)

@@ -1,9 +1,14 @@
 """State records of the `poll` ledger: elections, tallies and ballots.
 
-An election's phases end at block heights or, if it is *timed*, at times. Its *end* is that of its last phase: voting,
-or the revealing of committed votes. "`rules` n" means that the genesis parameter `rules`, the version of the ledger's
-rules, is at least n. The tables map keys to values; `|` concatenates, and (n) is a size in bytes.
-Voting lasts from `opens` to `closes`, and revealing from then to `reveals`, which is 0 if there is no such phase.
+This module lays them out in the chain's key-value state; `execution` decides what a transaction may change.
+
+An *organiser* creates an election and enrols voters. Voting lasts from `opens` to `closes`. In a commit-reveal
+election, voters first send a hash (*commitment*), and disclose their choice from `closes` to `reveals`; in any other,
+`reveals` is 0. The later of the two is the election's *end*. All these are *positions*: block heights or, in a *timed*
+election, seconds since 1970.
+
+"`rules` n" means that the genesis parameter `rules`, the version of the ledger's rules, is at least n. The tables map
+keys to values; `|` concatenates, (n) is a size in bytes, and RLP is Ethereum's encoding of nested lists.
 
     address (20)                       -> the account: Ethereum's record with nonce and balance, as in `bank`
     0x08 | name                        -> RLP [question, [choice, ...], opens, closes, reveals, organiser]
@@ -11,15 +16,16 @@ Voting lasts from `opens` to `closes`, and revealing from then to `reveals`, whi
     0x0a | keccak256(name) | address   -> RLP [status, choice or commitment]: a voter's `Ballot`
     0x0b | address                     -> 0x01: may open elections
     0x0c "height"                      -> the height of the block whose state this is
-    0x0c "elections"                   -> RLP [name, ...], in the order in which they were opened
+    0x0c "elections"                   -> RLP [name, ...], in the order in which they were created
 
-With `rules` 2, these replace the last record:
+With `rules` 2, these replace the record "elections". "until" keeps a chain without transactions making blocks, so that
+phases still change. "of" serves to limit the number of each organiser's unfinished elections.
 
     0x0c "opened" | number (8)         -> name of the election with that number, from 0 on
     0x0c "count"                       -> number of elections
     0x0c "until"                       -> the greatest height at which an election opens, closes or ends
-    0x0c "of" | organiser              -> RLP [height, ...]: sorted ends of its elections that were running when it
-                                          opened the last one
+    0x0c "of" | organiser              -> RLP [height, ...]: sorted ends of its elections that had not ended when it
+                                          created its latest one
 
 With `rules` 3, a timed election's record has a seventh field, 1, and its ends are listed separately:
 
@@ -29,6 +35,7 @@ With `rules` 3, a timed election's record has a seventh field, 1, and its ends a
 
 A name of 19 letters gives a key as long as an address, and one address in 128 begins with 8 or 9. So the key of an
 election or tally can equal that of an account. `is_election_record` tells them apart by the stored value.
+`execution` refuses a name whose election key, or with `rules` 2 whose tally key, an account occupies.
 """
 
 from typing import NamedTuple
@@ -58,7 +65,7 @@ ENROLLED, CAST, COMMITTED, REVEALED = range(4)
 class Ballot(NamedTuple):
     """A voter's status (`standing`) in one election.
 
-    `held` is the choice's index if CAST or REVEALED, the 32-byte commitment if COMMITTED, and otherwise empty.
+    `held` is the choice's index (`int_to_bytes`) if CAST or REVEALED, the commitment if COMMITTED, and else empty.
     """
 
     standing: int
@@ -150,7 +157,7 @@ def write_names(state: StateWriter, names: list[bytes]) -> None:
 
 
 def count_unclosed(organiser: bytes, height: int, state: StateReader) -> int:
-    """Return the number of an organiser's elections that have not closed in the block at `height` (`rules` 2)."""
+    """Count an organiser's elections, timed or not, whose end the block at `height` has not reached (`rules` 2)."""
     return sum(len(_read_ends(organiser, height, state, is_timed)) for is_timed in (False, True))
 
 
@@ -164,11 +171,12 @@ def _read_ends(organiser: bytes, height: int, state: StateReader, is_timed: bool
 
 
 def index_election(election: Election, height: int, state: StateWriter) -> None:
-    """Add an election that opens in the block at `height` to "opened", "count", "of" and "until" (`rules` 2)."""
+    """Add an election created in the block at `height` to "opened", "count", "of" and "until" (`rules` 2)."""
     count = int.from_bytes(state.get(COUNT_KEY) or b"")
     state.set(_OPENED + count.to_bytes(8), election.name)
     state.set(COUNT_KEY, (count + 1).to_bytes(8))
     is_timed = election.is_timed
+    # `_read_ends` omits past ends, so rewriting the record also prunes it.
     ends = sorted([*_read_ends(election.organiser, height, state, is_timed), max(election.closes, election.reveals)])
     state.set(_ENDS_OF[is_timed] + election.organiser, rlp.encode([int_to_bytes(end) for end in ends]))
     # `NEVER` is the end of an election that stays open. It must not keep an idle chain making blocks for ever.
@@ -177,7 +185,7 @@ def index_election(election: Election, height: int, state: StateWriter) -> None:
 
 
 def require_blocks_until(position: int, state: StateWriter, *, is_timed: bool) -> None:
-    """Record that even an idle chain must make blocks until this height or time (`rules` 2)."""
+    """Raise "until" or "timed-until" to at least `position`, so that an idle chain makes blocks up to there."""
     state.set(_UNTIL[is_timed], max(read_last_phase_change(state, is_timed=is_timed), position).to_bytes(8))
 
 
@@ -190,7 +198,7 @@ def read_last_phase_change(state: StateReader, *, is_timed: bool) -> int:
 def read_election(name: bytes, state: StateReader) -> Election | None:
     """Return the election called `name`, or None."""
     record = state.get(_ELECTION + name)
-    if record is None or not is_election_record(_ELECTION, record):
+    if record is None or not is_election_record(_ELECTION, record):  # the key's first byte suffices
         return None
     question, choices, opens, closes, reveals, organiser, *timed = rlp.decode_list(record)
     return Election(
@@ -201,7 +209,7 @@ def read_election(name: bytes, state: StateReader) -> Election | None:
         bytes_to_int(closes),
         bytes_to_int(reveals),
         as_bytes(organiser),
-        bool(timed),
+        bool(timed),  # `is_timed`: whether the record has a seventh field
     )
 
 

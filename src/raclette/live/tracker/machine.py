@@ -1,13 +1,20 @@
 """The tracker as a pure state machine: registers peers, assigns neighbours and announces changes.
 
-The *tracker* is the peer discovery server (spec/network.md); `service.py` feeds it events and performs its effects. Its
-*book* has an entry for each known peer, with the peer's signed *record* of name and address. A peer that is
-present is *listed*, or a *member*. A *link* is an authenticated connection, and a peer's *network*
-is its IPv4 /24 or IPv6 /64. A *sweep* is the periodic round of pings. Times are in nanoseconds.
+Nodes find each other through the *tracker* (spec/network.md). A peer joins with a signed *record* of its name and
+address, and gets *neighbours*, some peers to connect to. `service.py` does all I/O: it passes events to `handle` and
+performs the effects that come back. A `peer` is a node id, which is its public key. Times are in nanoseconds.
 
-A peer joins with a signed record and is announced to all members, and again when it leaves or falls silent.
-Announcements go through the durable outbox; a newer one about the same peer replaces a waiting one. Each costs a frame
-per member, so those caused by a network over its `BUDGET` are delayed and merged.
+The *book* stores an entry for each known peer, in one of three states:
+
+- *listed* (a *member*): it has joined and counts as present;
+- *silent*: delisted by a *sweep*, the periodic round of pings. An "alive" or "ack" frame, or a join, lists it again;
+- left: delisted at its own request, or silent since before the tracker's last start. Only a join lists it again.
+
+In any state, a peer may or may not have a *link*, an authenticated connection to the tracker.
+
+Each arrival, changed record and departure is announced to all other members, through a durable outbox that retries.
+That costs a frame per member, so it is charged to the peer's *network* (IPv4 /24 or IPv6 /64). While a network is over
+its `BUDGET`, announcements about its peers are deferred, and only each peer's latest state is sent.
 
 Liveness counts unanswered pings, not time, so a suspended tracker delists no peer. A name belongs to the first key that
 took it while the record is kept. Names can therefore be squatted; for payments, on-chain names are authoritative.
@@ -182,7 +189,7 @@ class TrackerMachine:
         # From this time on the list counts as complete: the members of an earlier run have had time to join again.
         self._complete_at = 0
         self._effects: list[TrackerEffect] = []
-        self._sweeps = 0
+        self._sweeps = 0  # sweeps so far; sent as the nonce of pings
         # (recipient, the peer that is announced) -> the outbox's id of the announcement that is not yet acknowledged.
         self._unacknowledged: dict[tuple[bytes, bytes], bytes] = {}
         self._budget = PeerBudget(BUDGET, lambda: self._now / SECOND)
@@ -200,6 +207,7 @@ class TrackerMachine:
         self._effects = []
         match event:
             case Started():
+                # An empty book may have been lost, with its members still to rejoin. A stored one is complete at once.
                 self._complete_at = event.now + (0 if len(self.book) else self.limits.rejoin_time)
                 self.book.discount_downtime(event.now)  # the tracker's downtime must not count as a peer's absence
                 self._emit_outbox(self.outbox.start(event.now))
@@ -241,7 +249,7 @@ class TrackerMachine:
             kind = message.WhichOneof("body")
             if kind in ("join", "leave", "resolve", "list"):
                 self._charge(link)
-            else:
+            else:  # "ack" and "alive" answer our own frames, so they are not rate-limited
                 self._relist_if_silent(peer)
             match kind:
                 case "join":
@@ -279,21 +287,23 @@ class TrackerMachine:
         link.allowed -= 1
 
     def _join(self, peer: bytes, link: _Link, join: wire.Join) -> None:
+        """List the peer and send it neighbours, or send a refusal. Raises PeerFault for an invalid record."""
         record = PeerRecord.from_wire(join.record, self.chain_id)
         if record.node_id != peer:
             raise PeerFault("wrong-key", "the record belongs to another node")
-        # With `locate`, the peer asks us to publish the host from which it has connected, beside the one that it
-        # signed.
+        # With `locate`, the peer asks us to add the IP address that we see, in the unsigned field `seen_at`. A record
+        # without a host, which cannot be dialled, gets none.
         record = replace(record, seen_at=link.source if join.locate and record.host else "")
         entry = self.book.entry(peer)
-        # A record's sequence number is a time, and must exceed the last one. A clock that was once ahead would lock its
-        # node out, so the refusal "stale" names the number to exceed. Older versions just send another stale record.
-        # `allow_stale` accepts that one, since the link proves that it comes from the key's owner.
+        # A new record's sequence number, a time, must exceed the stored one. A clock that was once ahead would lock its
+        # node out, so the refusal "stale" names the number to exceed. Older clients ignore it and retry, so a second
+        # stale record in a row is accepted. It is no replay: the link proves that it comes from the key's owner.
         refusal = self.book.refusal_for(record, allow_stale=link.stale)
         link.stale = refusal is not None and refusal.reason == "stale"
         if refusal is not None:
             self._send(peer, joined=wire.Joined(refused=refusal.reason, detail=refusal.detail))
             return
+        # Store any change, but do not announce a member that has only renewed its sequence number and signature.
         if entry is None or not entry.listed or entry.record != record:
             self._enter(record, is_news=entry is None or not entry.listed or not _is_same(entry.record, record))
         self._welcome(peer)
@@ -327,7 +337,7 @@ class TrackerMachine:
         if not _VERIFIER.holds(Claim(peer, digest, leave.signature)):
             raise PeerFault("bad-signature", "leave")
         if entry is None or leave.sequence <= entry.record.sequence:
-            return
+            return  # an unknown peer, or a leave from before its latest join
         if entry.listed:
             self._delist([entry], "left")
         entry.silent = False  # so that a later frame does not relist it
@@ -341,6 +351,7 @@ class TrackerMachine:
         self._send(peer, resolved=wire.Resolved(question=request.question, record=holder, namesakes=namesakes))
 
     def _list(self, peer: bytes, request: wire.List) -> None:
+        """Send the page of members after the node id `request.after`. One extra is read to see whether more follow."""
         listed = self.book.listed_after(request.after, PAGE_RECORDS + 1)
         records = [self.book.record(node_id).to_wire() for node_id in listed[:PAGE_RECORDS]]
         more = len(listed) > PAGE_RECORDS
@@ -358,6 +369,7 @@ class TrackerMachine:
         self.book.forget_before(self._now - self.limits.record_age_max, batch)
         if len(batch):
             self._effects.append(Write(batch))
+        # Acknowledgements and expiry change only the outbox, so this index of it is cleaned up here.
         self._unacknowledged = {key: digest for key, digest in self._unacknowledged.items() if digest in self.outbox}
         for peer, link in self._links.items():
             entry = self.book.entry(peer)
@@ -434,6 +446,8 @@ class TrackerMachine:
             older = self._unacknowledged.pop((peer, record.node_id), None)
             if older is not None:
                 self._emit_outbox(self.outbox.acknowledged(self._now, [older]))  # without a peer, this withdraws it
+            # The outbox keeps one entry per id, so each recipient needs its own. With the time in it, a late ack of an
+            # earlier, equal announcement does not count for this one.
             announcement_id, is_linked = sha256(peer + stamp + payload), peer in self._links
             if not is_linked and len(self.outbox) > self.limits.outbox.count_max // 2:
                 lost += 1
@@ -455,7 +469,7 @@ class TrackerMachine:
             match effect:
                 case Dispatch(peers, content_hash, payload):
                     frame = parse(payload)
-                    frame.announce.id = content_hash
+                    frame.announce.id = content_hash  # the stored payload lacks the id, which the ack must repeat
                     self._effects.extend(Send(peer, frame.SerializeToString()) for peer in peers)
                 case SetTimer(name, delay):
                     self._effects.append(SetTimer(_OUTBOX + name, delay))

@@ -1,9 +1,15 @@
 """Inbound connections: accepts them within limits and takes each through TLS and hello.
 
 A *handshake* lasts from the TCP accept, through TLS, until the peer's first message (its *hello*) is accepted; the
-connection is then a *link*. A peer's *network* is its IPv4 /24 or IPv6 /64. A network with too many connections, or
-with too many new ones, is refused before a byte is read. If too many handshakes are pending in total, the oldest one of
-the network with the most is evicted.
+connection is then a *link*. Anyone can start handshakes, which cost sockets and CPU time. They are limited by *network*
+(IPv4 /24 or IPv6 /64), since further addresses in one network are cheap. Before a byte is read, `_why_refused` checks:
+
+1. the network's open connections, both handshakes and links;
+2. the network's rate of new handshakes;
+3. the pending handshakes of all networks. At this limit, `_make_room` tries to evict one, so that stalled handshakes
+   cannot keep everyone else out.
+
+One task accepts, and each admitted connection gets a task (`_serve`) that counts it against its network until it ends.
 """
 
 import asyncio
@@ -20,15 +26,16 @@ from raclette.live.transport.limits import TransportLimits
 from raclette.live.transport.link import Link
 from raclette.primitives.units import SECOND
 
-# An honest handshake takes less than this over any distance. A handshake that is younger is evicted only if its network
-# has at least two more than the new connection's.
+# The age from which `_make_room` regards a handshake as stalled; an honest one takes less over any distance. This is
+# not the timeout, which is `TransportLimits.handshake_timeout`.
 HANDSHAKE_SECONDS = 1.0
 # The rate limit on one network's handshakes, each of which takes milliseconds of CPU time. The burst lets a hundred
 # nodes start on one machine.
 HANDSHAKES_BURST, HANDSHAKES_PER_SECOND = 100, 10
-# The most networks for which a rate limit is tracked.
+# The most networks for which a rate limit is tracked. Beyond it, the one that was seen longest ago is forgotten.
 NETWORKS_MAX = 4_096
 # Connections accepted beyond a network's limit. Validators are exempt from it, but are recognised only after TLS.
+# `TlsTransport` then enforces the exact limit on all other peers.
 RESERVED_HANDSHAKES = 8
 # Wait after the system refuses to give us a socket (no file descriptors left), before asking again.
 _ACCEPT_PAUSE_SECONDS = 0.1
@@ -39,6 +46,7 @@ class Listener:
 
     `make_link` creates an unconnected `Link`, an asyncio protocol. Its future `greeted` resolves to whether the hello
     was accepted, and its future `closed` resolves when the link ends. `on_refused` gets each refusal's reason.
+    The link itself reads the hello and reports to the transport that made it, so the listener hands nothing over.
     """
 
     def __init__(
@@ -59,6 +67,7 @@ class Listener:
         # The open connections of each network: handshakes and links.
         self._per_network: Counter[str] = Counter()
         # A leaky bucket of handshakes per network: (level, time of its last update in s). Least recently used first.
+        # Each handshake adds 1 to the level, which drains at `HANDSHAKES_PER_SECOND`.
         self._rate_buckets: dict[str, tuple[float, float]] = {}
 
     def open(self, host: str, port: int, *, awaits_address: bool = False) -> int:
@@ -67,7 +76,7 @@ class Listener:
         `awaits_address` allows an IP address that the machine does not have yet.
         """
         self._socket = bind(host, port, awaits_address=awaits_address)
-        self._accepting = self._spawn(self._accept_loop(self._socket))
+        self._accepting = self._spawn(self._accept_loop(self._socket))  # first set here; read only if `_socket` is set
         return int(self._socket.getsockname()[1])
 
     async def release(self) -> None:
@@ -79,7 +88,7 @@ class Listener:
             listener.close()
 
     def close(self) -> None:
-        """Stop accepting connections. Established links stay."""
+        """Stop accepting connections and, unlike `release`, abort the handshakes. Established links stay open."""
         for task in tuple(self._tasks):
             task.cancel()
         if self._socket is not None:
@@ -115,7 +124,7 @@ class Listener:
                 continue
             task = self._spawn(self._serve(connection, network))
             self._handshakes[task] = network, loop.time()
-            task.add_done_callback(self._forget_handshake)
+            task.add_done_callback(self._forget_handshake)  # for a task that is cancelled before it starts
 
     def _why_refused(self, now: float, network: str) -> str:
         """Return why a connection from this network is refused, or an empty string. May end another handshake."""
@@ -143,7 +152,8 @@ class Listener:
     def _make_room(self, now: float, network: str) -> bool:
         """Evict the oldest handshake of the network with the most, for a new one from `network`; return success.
 
-        A young handshake stays unless its network has at least two more than `network`.
+        One younger than `HANDSHAKE_SECONDS` stays, unless its network has at least two more than `network`. With a
+        lead of only one, the eviction would just swap the two counts, and make the shares no fairer.
         """
         counts = Counter(other_network for other_network, _ in self._handshakes.values())
         largest_count = max(counts.values())
@@ -151,6 +161,7 @@ class Listener:
             if counts[other_network] == largest_count:
                 if largest_count <= counts[network] + 1 and now - since < HANDSHAKE_SECONDS:
                     return False
+                # Free the place now. The cancelled task aborts its link later, in `_handshake`.
                 del self._handshakes[task]
                 task.cancel()
                 self._on_refused("handshake-gave-way")

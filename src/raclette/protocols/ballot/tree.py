@@ -1,10 +1,19 @@
 """Fork choice of the ballot protocol: the branch with the greatest total certificate weight.
 
-The tree is a window on the chain's certified blocks, with totals relative to its root; deeper forks are loaded on
-demand. Weights only grow: a heavier certificate raises the totals of all descendants.
+Blocks are elected by weighted votes. A block's *certificate* holds those votes, and its *weight* is their sum. The
+engine reports each certificate to `certify`, also a heavier one for a known block, and then reads `head`.
 
-A block's *certificate* holds the votes that elected it, and weighs as much as the votes for that block. A block can
-become the head only if it and all its ancestors are certified. BAL-n are rules of spec/ballot.md.
+A block's *total* is its parent's total plus its own weight. The head has the greatest total, here C:
+
+    root (total 0) -+- A (weight 7, total 7)
+                    +- B (weight 6, total 6) --- C (weight 5, total 11)
+                    +- D (no certificate) ------ E (weight 9, no total)
+
+D is a *gap*: its branch does not count until the engine has obtained D's certificate from a peer.
+
+Only recent blocks are in memory. The root is the oldest of them, and need not be final: `_prune` moves it up, and
+`_lower_root` moves it down to reach an older fork. Totals count from the first root, so only their differences matter.
+BAL-n are rules of spec/ballot.md.
 """
 
 from collections.abc import Callable
@@ -13,7 +22,7 @@ from raclette.chain.header import Header
 from raclette.engine.contract import Lookup
 from raclette.primitives.linked import Linked
 
-# Blocks below the head that stay in memory. Deeper forks cost a walk through the chain's headers.
+# Blocks below the head that pruning keeps, unless the final block is nearer. Deeper forks are loaded from the chain.
 WINDOW = 256
 
 
@@ -40,7 +49,10 @@ class BallotTree:
     def __init__(
         self, head: Header, stored_weight: Callable[[Header], int], lookup: Lookup, final_height: Callable[[], int]
     ) -> None:
-        """Start at `head`. `stored_weight` returns the weight of a block's certificate on disk, or 0."""
+        """Start at `head`. `stored_weight` returns the weight of a block's certificate on disk, or 0.
+
+        `lookup` returns the chain's header for a hash, or None, and `final_height` the last final block's number.
+        """
         self._stored_weight = stored_weight
         self._lookup = lookup
         self._final_height = final_height
@@ -67,12 +79,13 @@ class BallotTree:
         """Return whether `weight` exceeds that of the block's known certificate.
 
         For a block that is outside the tree and far below the head, the certificate in the chain's store counts.
+        A recent block outside the tree counts as uncertified, whatever is stored.
         """
         is_far = header.hash not in self._entries and header.number + WINDOW < self._head.number
         return weight > (self._stored_weight(header) if is_far else self.weight(header.hash))
 
     def is_decided(self, block_hash: bytes) -> bool:
-        """Return whether a child of the block has a certificate."""
+        """Return whether the tree has an elected (certified) child of this block. That does not imply finality."""
         entry = self._entries.get(block_hash)
         return entry is not None and any(child.weight for child in entry.children)
 
@@ -86,7 +99,7 @@ class BallotTree:
         return None
 
     def gaps(self) -> list[tuple[int, bytes]]:
-        """Return the uncertified blocks that have a certified child, in order of arrival."""
+        """Return (number, hash) of each gap with a certified child. The root always has a total, so it is no gap."""
         return [
             (entry.number, entry.hash)
             for entry in self._entries.values()
@@ -101,8 +114,8 @@ class BallotTree:
         entry = entry or self._load_entry(header)
         if entry is None:
             return
-        entry.weight = max(entry.weight, weight)
-        if entry is not self._root:
+        entry.weight = max(entry.weight, weight)  # a newly loaded entry has its stored weight, which may be greater
+        if entry is not self._root:  # all branches share the root, so its weight cannot change their order
             self._update_totals(entry)
             # Prune only when the head has moved. Otherwise a deep branch of D blocks would be loaded and dropped again
             # for each of its D certificates.
@@ -117,6 +130,7 @@ class BallotTree:
             parent_total = current.parent.total if current.parent is not None else None
             current.total = parent_total + current.weight if parent_total is not None and current.weight else None
             changed += current.children
+        # Compare only now, since the head's own total may be among those that have changed.
         for current in changed:
             self._make_head_if_better(current)
 
@@ -130,7 +144,7 @@ class BallotTree:
 
         Returns None if an ancestor is unknown, or if the branch forks below the final block.
         """
-        missing = [header]
+        missing = [header]  # the block and its ancestors that the tree lacks, newest first
         while (parent := self._entries.get(missing[-1].parent_hash)) is None:
             ancestor = self._lookup(missing[-1].parent_hash)
             if ancestor is None:
@@ -150,6 +164,7 @@ class BallotTree:
         return entry
 
     def _attach(self, header: Header, parent: Entry) -> Entry:
+        """Add a block with its stored weight as a child of `parent`. It may become the head."""
         entry = Entry(header, parent)
         entry.weight = self._stored_weight(header)
         if entry.weight and parent.total is not None:
@@ -178,7 +193,7 @@ class BallotTree:
     def _prune(self) -> None:
         """Forget what forks below the final block, or far below the head."""
         new_root_height = self._final_height()
-        if self._head.number - self._root.number > 2 * WINDOW:
+        if self._head.number - self._root.number > 2 * WINDOW:  # the slack spares a walk down the branch at each block
             new_root_height = max(new_root_height, self._head.number - WINDOW)
         if new_root_height <= self._root.number:
             return

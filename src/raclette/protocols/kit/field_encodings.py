@@ -4,8 +4,17 @@ Fields may be `int` (64 bits), `bool`, `bytes`, `Hash`, an `IntEnum`, a `Header`
 without a block, a note, a tuple of any of these, or one of them or None. Each value has one encoding and a known
 maximum size. A tuple of words has at most as many as there are replicas, since each may hold a quorum.
 
-A *word* is a signed message, a *note* an unsigned one, and a `Quorum` one word with a quorum's signatures. A *form* is
-the RLP codec of one type. `Annotated[bytes, n]` has exactly n bytes, and `Annotated[tuple[X, ...], n]` at most n items.
+`Annotated[bytes, n]` has exactly n bytes, and `Annotated[tuple[X, ...], n]` at most n items.
+
+A *word* is a signed message, a *note* an unsigned one, and a `Quorum` one word with a quorum's signatures. The signers
+are the *replicas* of a fixed committee, and are encoded by their numbers in it.
+
+A `Form` converts the values of one type (a `kind`) to and from RLP items, which are bytes or nested lists of them; the
+caller serialises those. `Forms.of` builds a type's form from those of its parts. For a word `Vote(round, block_hash)`:
+
+    fields(Vote)        [round, block_hash]
+    signed(Vote)        [[round, block_hash], replica number, signature]
+    of(Quorum[Vote])    [[round, block_hash], bit field of signers, concatenated signatures]
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -28,8 +37,9 @@ from raclette.protocols.wire import expect, u64
 BYTES_MAX = 1_024
 ITEMS_MAX = 128
 # A header with this package's 40 bytes of extra data takes about 630 bytes. The rest is room for large integers.
+# It only enters the size limits of messages; a header is not checked against it on its own.
 HEADER_BYTES_MAX = 1_024
-# Maximum RLP prefix of an item.
+# The longest RLP prefix of an item below 4 GiB: one byte for the type, and four for the length.
 PREFIX_BYTES = 5
 # Replica number, signature and their RLP prefixes.
 AUTHOR_BYTES = SIGNATURE_BYTES + 10
@@ -58,9 +68,10 @@ class Forms:
         self._items_max = items_max
         self._committee = committee
         self._digest = digest
-        self._message_forms: dict[type, Form] = {}
+        self._message_forms: dict[type, Form] = {}  # the cache of `fields`, in which a word has no signature
         # The message classes whose forms are being built, to detect one that contains itself.
         self._enclosing: list[type] = []
+        # The cache of `of`, which starts with the basic types. `u64` decodes an unsigned 64-bit integer.
         self._type_forms: dict[Any, Form] = {
             int: Form(_encode_u64, u64, size_max=8 + PREFIX_BYTES),
             bool: Form(lambda value: int_to_bytes(int(value)), _decode_bool, size_max=1),
@@ -77,7 +88,7 @@ class Forms:
 
     def _make(self, kind: Any) -> Form:
         origin, type_args = get_origin(kind), get_args(kind)
-        if origin is Annotated and type_args[0] is bytes:  # Annotated[bytes, size]
+        if origin is Annotated and type_args[0] is bytes:  # Annotated[bytes, size], which includes `Hash`
             size = type_args[1]
             return Form(partial(_encode_fixed_bytes, size), lambda item: as_bytes(item, size), size + PREFIX_BYTES)
         if origin is Annotated and get_origin(type_args[0]) is tuple:  # Annotated[tuple[X, ...], maximum items]
@@ -97,7 +108,7 @@ class Forms:
         # A `BlockWord` cannot be a field: it carries a block, whose body travels outside the encoding.
         if isinstance(kind, type) and issubclass(kind, Word) and not issubclass(kind, BlockWord):
             return _with_size_check(self.signed(kind))
-        # The error quotes the list of types from this module's docstring.
+        # The error quotes the list of types from this module's docstring: from its first "may be " to the full stop.
         supported = " ".join((__doc__ or "").partition("may be ")[2].partition(". ")[0].split())
         raise Misuse(f"{_describe_type(kind)} cannot be encoded; a field may be {supported}")
 
@@ -135,7 +146,7 @@ class Forms:
         return Form(write, read, unsigned.size_max + AUTHOR_BYTES + PREFIX_BYTES, unsigned.depth + 1)
 
     def _fields_form(self, kind: type) -> Form:
-        if "__dataclass_fields__" not in kind.__dict__:
+        if "__dataclass_fields__" not in kind.__dict__:  # `is_dataclass` would also accept an undecorated subclass
             raise Misuse(f"{kind.__name__} is not a message class; decorate it with @message")
         hints = field_types(kind)
         names = encoded_field_names(kind)
@@ -152,6 +163,7 @@ class Forms:
             except Misuse:
                 raise
             except (ArithmeticError, AttributeError, TypeError, ValueError):
+                # Encoders fail with built-in errors on a value of the wrong type or size. Find and name that field.
                 raise Misuse(_describe_bad_field(value, {name: hints[name] for name in names}, forms)) from None
 
         def read(item: Item) -> Any:
@@ -173,6 +185,7 @@ class Forms:
         def read(item: Item) -> Quorum[Any]:
             fields, signers, signatures = expect(as_list(item), 3)
             word = unsigned.read(fields)
+            # `decode_votes` raises DecodeError unless the signers are a quorum. The node verifies the signatures later.
             return Quorum(word, committee.claims(self._digest(word), decode_votes(committee, signers, signatures)))
 
         return Form(write, read, unsigned.size_max + committee.votes_bytes_max + PREFIX_BYTES, unsigned.depth + 1)
@@ -209,7 +222,7 @@ def _encode_fixed_bytes(size: int, value: bytes) -> bytes:
 
 
 def _encode_u64(value: int) -> bytes:
-    if value >> 64:
+    if value >> 64:  # also true for a negative value
         raise ValueError("not an int from 0 to 2**64 - 1")
     return int_to_bytes(value)
 
@@ -221,7 +234,7 @@ def _encode_bytes(value: bytes) -> bytes:
 
 
 def hash_field_names(kind: type) -> tuple[str, ...]:
-    """Return the names of the hash fields in order; the first is the subject of the message."""
+    """Return the names of the `Hash` fields in order. The test adversary takes the first for the block voted on."""
     return tuple(name for name in encoded_field_names(kind) if field_types(kind)[name] == Hash)
 
 

@@ -1,11 +1,16 @@
-"""State of a senate node, shared by directing, voting, rounds and finality.
+"""The state of a node in the proof-of-stake protocol `senate`, with helpers to sign, send and persist.
 
-Only the height above the last final block is in progress; its `HeightState` is discarded once it is decided. Each part
-only changes state; at the end of an event the engine takes all steps that the new state allows.
+Blocks are decided one height at a time, by a *senate*: a committee whose *seats* (units of voting weight) are drawn by
+stake for that height. A *senator* owns one or more seats, and a quorum is more than two thirds of all seats.
 
-A *senate* is the committee of one height; *senators* own its seats, which are drawn by stake. Stakeholders announce
-lottery *tickets* in *entries*, and those with the best (*directors*) build *candidate* blocks. A *lock* is a quorum of
-PREPAREs, and a *justification* the quorum of TIMEOUTs that starts a round. SENATE-n are rules of spec/senate.md.
+1. Each stakeholder draws a lottery *ticket*, and announces a good one in an *entry* message. After a waiting time, the
+   *window*, the holders of the best tickets (*directors*) build *candidate* blocks.
+2. The round's leader, a senator, proposes a candidate. Senators vote PREPARE and then COMMIT, as in PBFT. A quorum of
+   PREPAREs is a *lock*, and a quorum of COMMITs makes the block final.
+3. If the round fails, senators send TIMEOUTs with their locks. A quorum of them is the next round's *justification*.
+
+The modules `directing`, `voting`, `rounds` and `finality` implement this on one shared `Core`. Their handlers update
+it, and after each event the engine takes the steps that the new state allows. SENATE-n are rules of spec/senate.md.
 """
 
 from typing import TypeVar
@@ -59,7 +64,8 @@ class HeightState:
         self.is_open = False
         # Whether the round's window for entries has passed.
         self.window_over = False
-        # This node's ticket, the VRF proof behind it, and whether the ticket has been announced.
+        # This node's ticket, and the proof (`lot`) of the verifiable random function from which peers recompute it.
+        # They are None and empty until drawn, and stay so without stake.
         self.ticket: Ticket | None = None
         self.lot = b""
         self.is_ticket_announced = False
@@ -73,12 +79,12 @@ class HeightState:
         self.justification: Justification | None = None
         self.proposal: Proposal | None = None
         self.is_proposal_refused = False
-        # When this node last sent a new PREPARE, in ns.
+        # When this node last sent a new PREPARE, in ns; None before the first. `timers` measures latency from it.
         self.prepared_at: int | None = None
         # A `Tally` holds one vote per senator, and sums their seats by round and block.
         self.prepares = Tally[Prepare](senate.weights)
         self.commits = Tally[Commit](senate.weights)
-        self.timeouts: dict[bytes, Timeout] = {}
+        self.timeouts: dict[bytes, Timeout] = {}  # by the senator's node id
 
     @property
     def round(self) -> int:
@@ -91,7 +97,12 @@ class HeightState:
 
 
 class Core(FinalisingCore):
-    """Shared node state and signing helpers."""
+    """The state that outlasts a height, and in `work` that of the height in progress.
+
+    The base class supplies `chain`, `node_id`, `final` (the last final header), `sign`, and `emit`, `persist` and
+    `want`. These three only queue effects, which the node performs in order after the event; a write is durable before
+    a later message leaves.
+    """
 
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
         super().__init__(setup)
@@ -99,11 +110,12 @@ class Core(FinalisingCore):
         self.me = self.node_id
         # An inactive node only observes, whatever its stake.
         self.active = setup.active
+        # Computes the seeds and the digests to sign, which are bound to this chain.
         self.statements = Statements(setup.chain.chain_id, setup.chain.genesis.hash)
         self.codec = Codec(self.statements, parameters.seats)
-        # Peer that delivered the current message; empty if none.
+        # The peer that delivered the current message, not necessarily its signer; else empty. The engine sets it.
         self.peer = b""
-        # The height in progress. The base class keeps the last final header in `final`.
+        # The engine replaces this whenever `final` advances.
         self.work = self.begin(self.final)
         # The accusations made, as an ordered set, oldest first.
         self._accused: dict[tuple[object, ...], None] = {}
@@ -124,7 +136,7 @@ class Core(FinalisingCore):
         header = parent
         for _ in range(self.parameters.stake_age):
             below = self.chain.header(header.parent_hash) if header.number else None
-            if below is None:
+            if below is None:  # genesis, or the oldest header that the chain has
                 break
             header = below
         return header
@@ -139,7 +151,7 @@ class Core(FinalisingCore):
 
     def fetch_from_voter(self, votes: Votes, block_hash: bytes) -> None:
         """Request a block from another voter (SENATE-56). If there is none, the round times out."""
-        voters = dict(votes)
+        voters = dict(votes)  # keyed by node id
         # `turns_without` lists the other senators, each as often as it has seats.
         other = next((node for node in self.work.senate.turns_without(self.me) if node in voters), None)
         if other is not None:
@@ -152,6 +164,7 @@ class Core(FinalisingCore):
     def persist_justification(self) -> None:
         """Persist the round's justification before sending anything in that round (SENATE-34)."""
         if self.work.justification is not None:
+            # It is stored in the encoding of the message that carries a justification to peers.
             message = self.codec.make_round_change(self.work.height, self.work.justification)
             self.persist(records.ROUND_KEY, self.codec.encode(message))
 

@@ -1,7 +1,16 @@
 """A contract's functions, events and errors, parsed from the ABI JSON that compilers write.
 
-The ABI is Ethereum's encoding of calls. `Interface.call` encodes call data, `asked` decodes it, and `answer` decodes a
-function's output. Invalid arguments from the caller raise Misuse.
+The ABI is Ethereum's encoding of the data that goes into and out of a contract. `Interface` converts between those
+bytes and Python values (`Value`: int, bool, bytes, str, or lists and tuples of them). It never runs a contract.
+
+- Call data is a *selector*, the first four bytes of the hash of a signature such as "transfer(address,uint256)",
+  followed by the arguments. `call` encodes it and `asked` decodes it.
+- A function's output has no selector, so `answer` needs the function's name to decode it.
+- A reverted call's output looks like call data, with an error's selector. `reason` turns it into text.
+- An event's log has *topics*, words of 32 bytes: the signature's hash, then each `indexed` parameter. The other
+  parameters are in the log's data. `event` decodes both.
+
+Misuse means a mistake of the caller, such as an unknown name, and DecodeError bytes that do not fit their types.
 """
 
 from collections.abc import Iterable, Mapping
@@ -14,6 +23,7 @@ from raclette.primitives.errors import DecodeError, Misuse
 from raclette.primitives.hashing import keccak256
 
 _SELECTOR_BYTES = 4
+# Selectors of Solidity's two built-in errors, which no ABI lists.
 _ERROR = keccak256(b"Error(string)")[:_SELECTOR_BYTES]
 _PANIC = keccak256(b"Panic(uint256)")[:_SELECTOR_BYTES]
 # Solidity's panic codes (its documentation, "Panic via assert and Error via require") with geth's messages, which
@@ -41,7 +51,7 @@ class Parameter(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """A function, event, error or the constructor."""
+    """One item of the ABI. An unnamed one (constructor, fallback, receive) has its `kind` as its `name`."""
 
     kind: str  # the "type" in the ABI JSON, such as "function" or "event"
     name: str
@@ -100,7 +110,7 @@ class Interface:
         return function.hash[:_SELECTOR_BYTES] + _encode(function, arguments)
 
     def creation(self, code: bytes, *arguments: Value) -> bytes:
-        """Return `code` followed by the encoded constructor arguments. Raises Misuse."""
+        """Return the data that deploys the contract: its creation `code`, then the arguments. Raises Misuse."""
         return code + _encode(self.constructor, arguments)
 
     @property
@@ -110,7 +120,7 @@ class Interface:
         return next((entry for entry in self.entries if entry.kind == "constructor"), default)
 
     def answer(self, name: str, output: bytes) -> Value:
-        """Decode a function's output: a value, a tuple of several, or None. Raises Misuse, DecodeError."""
+        """Decode output to a value, a tuple of several, or None if none is declared. Raises Misuse, DecodeError."""
         values = decode([part.type for part in self.function(name).outputs], output)
         return values[0] if len(values) == 1 else values or None
 
@@ -135,6 +145,7 @@ class Interface:
 
     @cached_property
     def _events(self) -> dict[bytes, Entry]:
+        """The events by their first topic."""
         return {entry.hash: entry for entry in self.entries if entry.kind == "event" and not entry.anonymous}
 
     def reason(self, output: bytes) -> str | None:
@@ -182,6 +193,7 @@ def _mutability(item: Mapping[str, Any]) -> str:
         return str(stated)
     if item.get("constant"):
         return "view"
+    # An item that has "constant" but no "payable" is from before 0.4.0. One with neither counts as nonpayable.
     return "payable" if item.get("payable", "constant" in item) else "nonpayable"
 
 
@@ -191,7 +203,7 @@ def _parse_parameter(item: Mapping[str, Any]) -> Parameter:
 
 
 def _type_of(item: Mapping[str, Any]) -> str:
-    """Return the canonical type name, with a tuple's components in parentheses."""
+    """Return the type with structs spelled out: "tuple[2]" with its components becomes, say, "(bool,bytes)[2]"."""
     name: str = item["type"]
     if not name.startswith("tuple"):
         return name
@@ -205,7 +217,7 @@ def _encode(entry: Entry, arguments: tuple[Value, ...]) -> bytes:
 
 
 def _read_topic(parameter: Parameter, topic: bytes) -> Value:
-    """Decode an indexed value; a topic holds only the hash of a dynamic or composite value."""
+    """Decode an indexed value. For a string, `bytes`, array or tuple, the topic is only a hash; return that."""
     is_hash = parse_type(parameter.type).is_dynamic or parameter.type.endswith(("]", ")"))
     return topic if is_hash else decode([parameter.type], topic)[0]
 

@@ -1,10 +1,13 @@
-"""Journalled state of the plain interpreter during a block.
+"""The state that the *plain* interpreter, the EVM written in Python, reads and changes during one block.
 
-Accounts, storage and flags are in tables, and `put` journals each old value. One loop therefore reverts them after a
-failed call of any depth (Yellow Paper, 6.1 and 8: the checkpoint state).
+A failed call must undo its own changes and those of its nested calls, but not its caller's (Yellow Paper, 6.1 and 8).
+So accounts, storage and flags are in `Table`s, and `put` notes each old value in a journal that `undo` plays backwards.
 
-The plain interpreter is the EVM in Python. It calls `begin` and `finish` around each transaction, and takes a
-checkpoint (`mark`) at each call. Nothing is written to the chain's state: `changes` returns the block's differences.
+The interpreter calls `begin` and `finish` around each transaction, `mark` before each call, and `undo` if it fails.
+Nothing is written to the chain's state: at the end, `changes` returns the block's differences.
+
+An account is *absent* if it has no record, and *empty* if its record has no nonce, balance or code. Since the fork
+Spurious Dragon (EIP-161), a transaction deletes the empty accounts that it *touches*, for example by paying them 0.
 """
 
 from collections.abc import Callable
@@ -34,7 +37,7 @@ _RIPEMD160 = (3).to_bytes(20)
 
 
 class Table(dict[Key, Value]):
-    """Dictionary that loads missing keys and remembers the loaded values."""
+    """A read-through cache: `table[key]` loads a missing key, and `loaded` keeps that value despite later writes."""
 
     def __init__(self, load: Callable[[Key], Value]) -> None:
         super().__init__()
@@ -69,9 +72,10 @@ class World:
     def __init__(self, fork: Fork, reader: Reader) -> None:
         self._has_empty_accounts = fork < Fork.SPURIOUS  # from that fork on, empty means absent (EIP-161)
         self.accounts: Table[bytes, AccountRecord | None] = Table(reader.account)  # None if absent
-        self._storage: dict[bytes, Table[int, int]] = {}
+        self._storage: dict[bytes, Table[int, int]] = {}  # address -> slot -> value; filled by `slots`
         self._reader = reader
         # Both are keyed by code hash: all code in use, prepared for execution, and the bytes of code set in this block.
+        # Neither needs a journal: a revert restores the account's code hash, and just leaves an unused entry here.
         self._codes: Table[bytes, Code] = Table(lambda code_hash: stored_code(reader.code(code_hash)))
         self._codes[EMPTY_CODE_HASH] = NO_CODE
         self._new_codes: dict[bytes, bytes] = {}
@@ -88,13 +92,13 @@ class World:
         self._originals: dict[tuple[bytes, int], int] = {}
         self.logs: list[Log] = []
         self.moves: list[Move] = []  # internal transfers and creations, for the receipt
-        self.refund = 0  # in gas
+        self.refund = 0  # gas to give back at the end, for example for clearing a slot
         # Four sets of addresses, kept as tables of flags so that `undo` covers them. `warm` holds what the transaction
         # has accessed, including (address, slot) pairs (EIP-2929).
         self.warm: Table[bytes | tuple[bytes, int], bool] = Table(_false)
-        self.touched: Table[bytes, bool] = Table(_false)
-        self.created: Table[bytes, bool] = Table(_false)
-        self.destroyed: Table[bytes, bool] = Table(_false)
+        self.touched: Table[bytes, bool] = Table(_false)  # `finish` deletes these if they are empty
+        self.created: Table[bytes, bool] = Table(_false)  # since Cancun, SELFDESTRUCT deletes only these (EIP-6780)
+        self.destroyed: Table[bytes, bool] = Table(_false)  # by SELFDESTRUCT; they exist until `finish`
         self.transient: Table[tuple[bytes, int], int] = Table(_zero)  # transient storage by (address, slot), EIP-1153
 
     def put(self, table: Table[Key, Value], key: Key, value: Value) -> None:
@@ -130,6 +134,7 @@ class World:
         account = self.account(address)
         if account.nonce or account.code_hash != EMPTY_CODE_HASH:
             return True
+        # Only storage from before the block is considered, and not if the account has been deleted since.
         return address not in self._wiped and self._reader.has_storage(address)
 
     def touch(self, address: bytes) -> None:
@@ -145,7 +150,7 @@ class World:
     def change(
         self, address: bytes, *, nonce: int | None = None, balance: int | None = None, code: bytes | None = None
     ) -> None:
-        """Set the given fields of an account."""
+        """Set the fields that are not None, creating the account if it is absent. `code=b""` removes its code."""
         before = self.account(address)
         code_hash = before.code_hash
         if code == b"":
@@ -176,7 +181,7 @@ class World:
         return self._codes[self.account(address).code_hash]
 
     def slots(self, address: bytes) -> Table[int, int]:
-        """Return the account's storage."""
+        """Return the account's storage for reading. Change it with `write`, which can be undone."""
         table = self._storage.get(address)
         if table is None:
             table = self._storage[address] = Table(partial(self._reader.slot, address))
@@ -189,13 +194,14 @@ class World:
         self.put(slots, slot, value)
 
     def original(self, address: bytes, slot: int) -> int:
-        """Return the slot's value at the start of the transaction."""
+        """Return the slot's value at the start of the transaction, on which SSTORE's gas and refund depend."""
         return self._originals.get((address, slot), self.slots(address)[slot])
 
     def finish(self) -> None:
         """End the transaction: delete self-destructed accounts, and empty touched ones (EIP-161)."""
         deleted = [address for address, flag in self.destroyed.items() if flag]
         deleted += [address for address, flag in self.touched.items() if flag and self.accounts[address] == EMPTY]
+        # No `put`, since nothing is undone after this. The table of zeros hides the slots that `reader` still has.
         for address in deleted:
             self.accounts[address] = None
             self._storage[address] = Table(_zero)
@@ -208,12 +214,13 @@ class World:
         changed = self.accounts.changed()
         for address in sorted(changed.keys() | self._storage.keys() | self._wiped):
             account = self.accounts[address]
-            before = self.accounts.loaded[address]
+            before = self.accounts.loaded[address]  # as before the block; the line above has loaded it if necessary
             # `wiped` tells the caller to delete the slots that the account had before the block.
             wiped = address in self._wiped and before is not None
             slots = self._storage[address].changed() if address in self._storage else {}
             if address in changed or slots or wiped:
                 accounts[address] = AccountChange(account, slots, wiped)
+            # Report new code only if an account ends up with it, and not if it was reverted or deleted.
             code_hash = (account or EMPTY).code_hash
             if code_hash != (before or EMPTY).code_hash and code_hash in self._new_codes:
                 codes[code_hash] = self._new_codes[code_hash]
