@@ -1,14 +1,15 @@
 """Per-key history of the state, for reading states that are older than the undo records.
 
-The *base* is the block whose state is on disk, as a plain key-value table: the *flat* state. An *undo record* holds all
-values that one block overwrote. The history has the same values, in one row each:
+The store holds one complete state, as a plain key-value table (the *flat* state). It belongs to the block called the
+*base*, which moves up as the chain grows and down when blocks are reverted. For each recent block, an *undo record*
+holds all values that the block overwrote. The history keeps the same values for longer, in one row each:
 
     "history/" | state key | block number (8 bytes)  ->  value before that block; empty if the key did not exist
 
 A key's value after block N is in the key's first row with a number above N. If there is none, the key has not changed
 since, and its value is in the flat state. A read thus takes one seek at any age, whereas undo records take one step per
 block. Old trie nodes are not kept, since they would take ten times the space; a Merkle proof is computed from the
-base's trie and the changes since.
+base's trie and the changes since. Example: if blocks 5 and 9 wrote a key, its row 9 answers for N = 5 to 8.
 
 The rows share the table of undo records, because RocksDB cannot open a database with unknown tables and older versions
 must still open it. Those versions read that table by hash only.
@@ -29,7 +30,7 @@ from raclette.store.contract import Batch, Reader, Table
 ROW = b"history/"
 _ROWS_END = end_of(ROW)  # the first key after all that have this prefix
 NUMBER_BYTES = 8
-# Sorts after all rows of a key.
+# In place of a block number, this sorts after all rows of a key.
 _LAST_SUFFIX = b"\xff" * NUMBER_BYTES
 # Blocks per batch when a history is first built.
 BLOCKS_AT_ONCE = 256
@@ -123,7 +124,14 @@ def _number_of(row: bytes) -> int:
 
 
 class History:
-    """Writer and pruner of the rows. `first` is the lowest block with complete rows, or None without a history."""
+    """Writer and pruner of the rows.
+
+    For each move of the base, the owner calls `add` or `revert_block` for each block, then `on_base_moved`. All three
+    fill the owner's batch, so that the rows change atomically with the flat state.
+
+    The rows are complete from block `first` up to the base, so the oldest state that they give is that after block
+    `first - 1`. `first` is None without a usable history. This range, the *extent*, is stored under HISTORY_KEY.
+    """
 
     def __init__(self, archive: Archive, base: Header, limits: ChainLimits) -> None:
         self._archive, self._limits = archive, limits
@@ -131,8 +139,8 @@ class History:
         # A history that does not end at the base is unusable until `begin` completes it.
         if end_hash != base.hash:
             self.first = None
-        # Both depths count blocks below the base: those whose state may be read, and those that undo records serve.
-        # New rows are written only if the undo records do not suffice.
+        # States must be readable down to `history_depth` blocks below the base. Undo records serve `undo_depth` blocks,
+        # so new rows are written only if that is too few.
         self._is_enabled = limits.history_depth > limits.undo_depth
         # Whether each move of the base deletes expired rows, and the key at which that scan continues.
         self._needs_sweep, self._sweep_cursor = False, ROW
@@ -169,13 +177,14 @@ class History:
                 block_hash = self._archive.need_hash(Table.CANONICAL, number_key(number))
                 self.add(batch, number, undo_of(self._archive.need_header(block_hash)))
             self._archive.store.write(batch)
+        # Store the extent last, so that after a crash it does not cover rows that were never written.
         self.first = min(first, undo_from)
         batch = Batch()
         self.on_base_moved(batch, base)
         self._archive.store.write(batch)
 
     def add(self, batch: Batch, number: int, overwritten: Changes) -> None:
-        """Record the values that block `number` overwrote."""
+        """Record the values that block `number` overwrote; None stands for a key that the block created."""
         if self._is_enabled:
             suffix = number_key(number)
             for key, value in overwritten.items():
@@ -187,13 +196,14 @@ class History:
             suffix = number_key(number)
             for key in overwritten:
                 batch.delete(Table.UNDO, ROW + key + suffix)
-            self.first = min(self.first, number)
+            self.first = min(self.first, number)  # if no block is left, the history restarts at this number
 
     def on_base_moved(self, batch: Batch, base: Header) -> None:
-        """Record the new base and prune some expired rows, cycling through the table."""
+        """Add to `batch` the extent that ends at the new base, and the deletion of some expired rows."""
         # Rows of blocks below `oldest` have expired. If the history is disabled, that is all of them.
         oldest = base.number + 1 - (self._limits.history_depth if self._is_enabled else 0)
         if self._needs_sweep and oldest > 0:
+            # Expired blocks leave the extent at once: the sweep goes by key, so any of them may lose rows now.
             self.first = max(self.first or 0, oldest) if self._is_enabled else None
             self._sweep(batch, oldest)
             batch.delete(Table.META, HISTORY_KEY)  # written again below, unless the history is disabled

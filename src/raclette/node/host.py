@@ -1,14 +1,17 @@
 """Interface between the node and its host, which is the live process or the simulator.
 
-The node is a pure state machine. The host owns clock, sockets, timers, threads, signature checks and the nonce search;
-it feeds events in and executes effects strictly in order. It passes each arriving frame through the node's `Gate` (pure
-and thread-safe) and delivers the resulting parcel.
+The same node code runs in both, because it is a state machine: the host owns clock, sockets, timers, threads, signature
+checks and the nonce search. It passes each `NodeEvent` to `HostedNode.handle`, and executes the returned `HostEffect`s
+strictly in order. For example, when a peer sends a proposal:
 
-`Flush` is the durability barrier: no later effect may leave the process before `store.sync()` has returned. Hosts
-commit in groups: many effects, one fsync.
+1. The host passes the encoded message (a *frame*) to the node's `Gate`, possibly on another thread. The gate decodes it
+   and verifies its *claims*, which are signatures with their authors and messages.
+2. The node gets the resulting `Parcel` in a `Delivered` event, or `Misbehaved` if the gate refused the frame.
+3. The node stores its vote and returns `Flush`, then `Transmit`, so that the vote is on disk before any peer sees it.
+   The host may serve several flushes with one fsync.
 
-A *frame* is one encoded message between peers, and a *claim* is a signature to verify, with its author and message.
-`now` is always the host's time in nanoseconds, and `peer` is a node's public key.
+The `runtime_checkable` protocols are optional abilities of a gate or node, which a host detects with `isinstance`.
+`now` is the host's time in nanoseconds, `peer` a node's public key, and a *link* the connection to a peer.
 """
 
 from collections.abc import Sequence
@@ -49,14 +52,15 @@ class Parcel(NamedTuple):
     """
 
     kind: str
-    content: Any
+    content: Any  # the decoded message, for the node; its type depends on `kind`
     size: int
 
 
 class DeferringVerifier:
-    """A verifier for one frame, to which a gate may leave the certificates of a long run of headers.
+    """A verifier for one frame, which lets the gate leave slow checks to the host.
 
-    The host must verify all `deferred` claims before it delivers the parcel.
+    For a long run of headers, the gate may add the claims of their certificates to `deferred` instead of calling
+    `holds`. The host must verify all of them before it delivers the parcel.
     """
 
     def __init__(self, verifier: Verifier) -> None:
@@ -123,9 +127,10 @@ class Misbehaved(NamedTuple):
 
 
 class Fired(NamedTuple):
-    """A timer expired. `unheard` are the peers with frames still queued at the gate, perhaps the awaited ones.
+    """The timer of a `SetTimer` effect expired. The sets name peers whose answer may be merely delayed.
 
-    `moving` are the peers whose link is busy with a transfer, in either direction: a request or its answer may wait.
+    `unheard` peers have frames that have arrived but still wait for the gate. `moving` peers have a link that is busy
+    with a transfer, in either direction, behind which a request or its answer may wait.
     """
 
     now: int
@@ -142,7 +147,7 @@ class NonceFound(NamedTuple):
 
 
 class ClockSet(NamedTuple):
-    """The system clock was set back. Until the next such event, the monotonic `now` leads it by `ahead` ns."""
+    """The system clock was set back. `now` never decreases, so until the next such event it leads by `ahead` ns."""
 
     now: int
     ahead: int
@@ -206,6 +211,7 @@ class Noted(NamedTuple):
     detail: dict[str, Any]
 
 
+# The effects that only report what has happened.
 Notice: TypeAlias = NewHead | NewFinal | Accepted | Noted
 HostEffect: TypeAlias = Transmit | Flush | Drop | SetTimer | CancelTimer | Seal | StopSealing | Notice
 
@@ -230,10 +236,10 @@ class HostedNode(Protocol):
 
 @runtime_checkable
 class DefersVotes(Protocol):
-    """A node that can defer the verification of votes."""
+    """A node that saves signature checks by holding votes unverified until they matter, as for reaching a quorum."""
 
     def put_aside(self, peer: bytes, frame: bytes) -> str:
-        """Keep a consensus frame unverified and return its kind; return "" if it must pass the gate now."""
+        """Take over an unverified consensus frame and return its `Parcel.kind`, or "" if it must pass the gate now."""
 
 
 class Gains(NamedTuple):
@@ -254,7 +260,7 @@ class RatesPeers(Protocol):
         """
 
     def is_needed(self, peer: bytes) -> bool:
-        """Return whether the peer is a validator, whose messages have priority."""
+        """Return whether the peer is a validator or about to become one; its messages then have priority."""
 
     def refuses(self, peer: bytes, frame: bytes) -> str:
         """Return the reason for refusing a frame unread, or an empty string. May be called from any thread."""

@@ -1,9 +1,14 @@
 """Encryption and decryption of Ethereum keystore files.
 
-Source: Web3 Secret Storage Definition, version 3: scrypt or PBKDF2 derives a key from the passphrase, which decrypts
-(AES-128) and authenticates (keccak256) the secret. Version 1, of 2015, differs in cipher mode and key. The caller draws
-the randomness (`wallet.folder.new_keystore`). Neither encryption nor decryption uses the library eth-account, which
-takes most of a second to import.
+A keystore is JSON that protects an account's private key (the *secret*) with a passphrase. A deliberately slow
+function, scrypt or PBKDF2, derives 32 bytes from the passphrase. The first 16 are the AES key; version 1 of the format
+hashes them first. The other 16 are hashed with the ciphertext into a MAC, which reveals a wrong passphrase.
+
+Writing always uses version 3, scrypt and AES-CTR, with randomness from the caller (`wallet.folder.new_keystore`).
+Reading tolerates other wallets' variations, but bounds the cost of derivation, which the untrusted file chooses.
+Neither uses the library eth-account, which takes most of a second to import; `eth_account` loads it for other modules.
+
+Source: Web3 Secret Storage Definition, version 3.
 """
 
 import sys
@@ -23,13 +28,14 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import ADDRESS_BYTES, SECRET_BYTES, AccountKey, checksum_address
 from raclette.primitives.spelling import bare, parse_hex, parse_number, quoted
 
+# scrypt fills a table of N blocks of 128 * r bytes, and does so p times.
 # scrypt's N with r=8, p=1: 256 MiB and about a second, the standard of geth and eth-account.
 SCRYPT_WORK = 1 << 18
 # The N for throw-away keys in tests and demos. It takes microseconds, and does not protect against guessing.
 SCRYPT_WORK_FAST = 1 << 4
 # Most memory (128 * N * r bytes) that an untrusted file may demand: four times the standard's.
 SCRYPT_BYTES_MAX = 1 << 30
-# Most work (128 * N * r * p bytes): eight times the standard's.
+# Most bytes filled in all (128 * N * r * p), which bounds the time: eight times the standard's.
 SCRYPT_WORK_BYTES_MAX = 1 << 31
 # Limit of r * p. Whatever N is, scrypt hashes 128 * r * p bytes before and after its main loop.
 SCRYPT_BLOCKS_MAX = 1 << 10
@@ -37,7 +43,7 @@ PBKDF2_ROUNDS_MAX = 10_000_000
 _PBKDF2_FUNCTION = "hmac-sha256"
 # Bytes that are derived from a passphrase: 32 are used, and no wallet asks for more than 64.
 DERIVED_BYTES = range(32, 65)
-AES_BYTES = 16
+AES_BYTES = 16  # the size of AES-128's key, block and initialisation vector
 
 
 class WrongPassphrase(Misuse):
@@ -104,6 +110,7 @@ def decrypt_key(keystore: Mapping[str, Any], passphrase: str) -> AccountKey:
 
 def passphrase_variants(passphrase: str) -> list[bytes]:
     """Return the passphrase variants to try: as typed, in each Unicode normal form, and stripped."""
+    # Text that looks the same can differ in bytes: "é" may be one code point, or "e" and an accent.
     forms = [passphrase, *(unicodedata.normalize(form, passphrase) for form in ("NFC", "NFKC", "NFD", "NFKD"))]
     forms.append(passphrase.strip())
     return list(dict.fromkeys(form.encode(errors="surrogateescape") for form in forms))
@@ -119,7 +126,8 @@ def decrypt_aes_cbc(key: bytes, vector: bytes, ciphertext: bytes) -> bytes:
 def eth_account() -> Any:
     """Import eth-account's `Account` on first use, since it is slow to load.
 
-    Restores the recursion limit: py_ecc raises it to 100,000, at which deeply nested input overflows the C stack.
+    Restores the recursion limit: its dependency py_ecc raises it to 100,000, at which deeply nested input overflows the
+    C stack.
     """
     limit = sys.getrecursionlimit()
     try:
@@ -141,8 +149,8 @@ def _decrypt_secret(parsed: _ParsedKeystore, derived: bytes) -> bytes:
 
 
 def _parse_keystore(keystore: Mapping[str, Any]) -> _ParsedKeystore:
-    """Parse a keystore and bound its parameters before any key derivation."""
-    version = parse_number(str(_field(keystore, "version")))
+    """Parse a keystore and bound its parameters before any key derivation. Raises Misuse."""
+    version = parse_number(str(_field(keystore, "version")))  # an int, a float, or None if it is no number
     if version not in (3, 1):
         raise Misuse(f"not a V3 keystore: version 3 expected, not {quoted(_field(keystore, 'version'))}")
     crypto = _field(keystore, "crypto")
@@ -152,6 +160,7 @@ def _parse_keystore(keystore: Mapping[str, Any]) -> _ParsedKeystore:
     cipher = bare(str(_field(crypto, "cipher"))).lower()
     if cipher not in ("aes-128-ctr", "aes-128-cbc"):
         raise Misuse(f"crypto.cipher is {quoted(cipher)}; accepted: aes-128-ctr, aes-128-cbc")
+    # A short vector is read as a number that has lost its leading zeros.
     vector = _hex_field(_field(crypto, "cipherparams"), "iv").rjust(AES_BYTES, b"\0")
     if len(vector) != AES_BYTES:
         raise Misuse(f"crypto.cipherparams.iv has {len(vector)} bytes; expected {AES_BYTES}")
@@ -196,7 +205,7 @@ def _key_derivation_function(name: str, parameters: Mapping[str, Any]) -> Callab
 
 
 def _field(section: Any, name: str) -> Any:
-    """Return a field by case-insensitive name, since wallets differ; None if it is missing."""
+    """Return the field `name` (lower case) in any case, since wallets differ; None if it or `section` is missing."""
     fields = section.items() if isinstance(section, Mapping) else ()
     return next((value for key, value in fields if str(key).lower() == name), None)
 

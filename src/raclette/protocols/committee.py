@@ -1,15 +1,18 @@
 """Fixed validator committee: seats, leader order, quorum sizes and the encoding of quorum certificates.
 
+A voting protocol must know who votes, who leads next, and how many votes decide. `CommitteeParameters` reads that from
+genesis and builds a `Committee`. A *replica* is a validator, and a *seat* one unit of voting weight. A committee never
+changes: another validator set gets a new one, for a period called a *term*.
+
 Of n seats, f = floor((n-1)/3) may be Byzantine. A quorum is ceil((n+f+1)/2), or 2f+1 for n = 3f+1: two quorums share at
 least f+1 seats, hence an honest replica, and the n-f honest seats always form one. With crash faults only, f =
 floor((n-1)/2) and a majority is a quorum.
 
-A replica may hold several seats. It then votes with that weight and leads that often per rotation (consecutively, or
-evenly spread with `alternate`), and all its seats fail together. A certificate is a quorum of signatures over one
-statement. Its signers are encoded as a bit field, which cannot express a duplicate.
+A replica may hold several seats. It then votes with that weight and leads that often per rotation, and all its seats
+fail together. The weights (2, 1, 1) give f = 1, a quorum of 3, and the leaders 0, 0, 1, 2 (0, 1, 2, 0 if `alternate`).
 
-A *replica* is a validator, and a *seat* one unit of voting weight. A *term* is the period of one validator set. The
-file also has the genesis parameters that define a committee.
+A certificate is a quorum of signatures over one statement. The functions at the end encode its signers as a bit field,
+which cannot express a duplicate.
 """
 
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
@@ -77,7 +80,7 @@ class Committee(Immutable):
         faults_and_quorum: Callable[[int], tuple[int, int] | None] = ProtocolParameters.faults_and_quorum,
     ) -> None:
         self.ids = tuple(ids)
-        self.chain_id = chain_id
+        self.chain_id = chain_id  # not used here; protocols include it in what they sign
         self.numbers = {node_id: number for number, node_id in enumerate(self.ids)}
         self.size = len(self.ids)
         self.weights = tuple(weights) or (1,) * self.size
@@ -90,7 +93,7 @@ class Committee(Immutable):
         self.faults = (self.seats - 1) // (3 if lies else 2)
         # This is ceil((n+f+1)/2) for Byzantine faults, and floor(n/2) + 1 for crashes.
         self.quorum = (self.seats + (self.faults if lies else 0) + 2) // 2
-        if (thresholds := faults_and_quorum(self.seats)) is not None:
+        if (thresholds := faults_and_quorum(self.seats)) is not None:  # the default function returns None
             faults, quorum = thresholds
             # The node relies on the standard values as bounds: a protocol may only lower `faults` or raise `quorum`.
             if not (0 <= faults <= self.faults and self.quorum <= quorum <= self.seats - faults):
@@ -119,7 +122,7 @@ class Committee(Immutable):
         return sum(sum(lightest[:count]) >= self.quorum for count in range(len(lightest)))
 
     def status(self, leader: int, me: int | None) -> dict[str, object]:
-        """Return the committee's part of an engine's status. `leader` and `me` are replica numbers."""
+        """Return part of an engine's status. `leader` and `me` are replica numbers; `me` is None for a non-member."""
         return {
             "leader": "0x" + self.ids[leader].hex(),
             "replica": me,
@@ -149,7 +152,10 @@ class Committee(Immutable):
         return sum([self.weights[number] for number, _ in votes])
 
     def fewest(self, numbers: Iterable[int]) -> list[int]:
-        """Return a minimal quorum out of `numbers`, ascending. Prefers heavier replicas, then lower numbers."""
+        """Return a minimal quorum out of `numbers`, ascending. Prefers heavier replicas, then lower numbers.
+
+        `numbers` must be distinct. If they are less than a quorum, all are returned.
+        """
         if self.equal:
             return sorted(numbers)[: self.quorum]
         chosen: list[int] = []
@@ -207,7 +213,7 @@ def _distinct_node_ids(texts: list[str]) -> list[str]:
     return texts
 
 
-# The parameter that lists a committee, for a protocol's model.
+# The pydantic type of the genesis parameter that lists a committee.
 ValidatorList: TypeAlias = Annotated[
     list[str],
     BeforeValidator(_as_list),
@@ -219,7 +225,7 @@ ValidatorList: TypeAlias = Annotated[
     ),
 ]
 
-# The parameter that gives the replicas of a committee their seats.
+# The parameter that gives the replicas of a committee their seats. VALIDATORS_MAX also serves as the largest weight.
 WeightList: TypeAlias = Annotated[
     list[Annotated[int, Field(ge=1, le=VALIDATORS_MAX)]],
     BeforeValidator(_as_list),
@@ -240,6 +246,9 @@ def with_even_turns(parameters: Mapping[str, Any]) -> dict[str, Any]:
 class CommitteeParameters(ProtocolParameters):
     """Base of the parameters of a protocol with a committee in genesis."""
 
+    # A protocol may override two inherited members: `bears_liars` (true by default; false if it tolerates only crashes)
+    # and `faults_and_quorum`. `Committee` gets them as `lies` and `faults_and_quorum`.
+
     validators: ValidatorList
     weights: WeightList = Field([])
     # Without `alternate`, a crashed replica with 32 seats costs 32 consecutive, growing timeouts.
@@ -248,7 +257,8 @@ class CommitteeParameters(ProtocolParameters):
         description="Leaders take turns evenly; false: each leads for as many turns in a row as it has seats. "
         "A new genesis or term with a weight above 1 gets true.",
     )
-    # A validator that has lost the record of its own votes may sign again in a new term that lists its code here.
+    # A validator that has lost the record of its own votes could contradict them, so it stops signing. It may resume in
+    # a new term that lists its renewal code here (`protocols.terms.renewals`).
     renewal: str = Field(
         "", description="The codes of validators that have lost their voting record; `validators renew` sets it."
     )
@@ -266,7 +276,7 @@ class CommitteeParameters(ProtocolParameters):
 
     @classmethod
     def written_out(cls, chosen: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the parameters for a new genesis, with `alternate` if they have a weight above 1."""
+        """Return the parameters for a new genesis: the user's `chosen` ones, over the defaults for new chains."""
         return with_even_turns(super().written_out(chosen))
 
     @property
@@ -306,7 +316,7 @@ class CommitteeParameters(ProtocolParameters):
                 yield f"{cause}: one faulty validator can split or stop the chain; {tolerated}"
         elif self.bears_liars:  # the protocol tolerates Byzantine faults, not only crashes
             yield from cautions_of(weights)
-        elif 2 * max(weights) >= sum(weights):
+        elif 2 * max(weights) >= sum(weights):  # without the heaviest validator, no majority is left
             yield f"validators {len(weights)}: one crash may stop the chain; use at least 3 validators of equal weight"
         if not self.alternate and len(weights) > 1 and max(weights) > 2:
             yield f"alternate false: an offline validator can cause {max(weights)} timeouts in a row; set it to true"
@@ -344,7 +354,7 @@ def encode_signed(before: bytes, votes: Votes, after: bytes = b"") -> bytes:
 
 
 def decode_votes(committee: Committee, signers: Item, signatures: Item) -> Votes:
-    """Invert `encode_votes`. Raises DecodeError unless the signers are a quorum."""
+    """Invert `encode_votes`. Raises DecodeError unless the signers are a quorum. Verifies no signature."""
     bits = bytes_to_int(signers, size_max=(committee.size + 7) // 8)
     if bits >> committee.size:
         raise DecodeError("certificate-signer", "number outside the committee")

@@ -1,4 +1,9 @@
-"""Descriptors, syncs and permissions of files. `store/files.py` builds atomic writes from them."""
+"""File operations that hide the differences between Linux, macOS and Windows.
+
+They cover opening and positioned I/O, renaming and deleting (which fail on Windows while a file is open), making data
+survive a power loss (a *sync*), and checking that a file or folder is private. `store/files.py` builds atomic writes
+from them. The module `windows` wraps the Win32 calls that `os` lacks; its `create_file` returns an ordinary descriptor.
+"""
 
 import errno
 import os
@@ -24,7 +29,8 @@ HELD_SECONDS_MAX = 5.0
 _HELD_PAUSE_SECONDS = 0.02
 # How a file system says that it lacks a kind of sync. Any other error means that data may be lost.
 _UNSUPPORTED = (errno.EINVAL, errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY)
-# Names that Windows refuses, changes, or takes for a drive, a stream or a device.
+# Names that Windows does not take literally: those with a reserved character, with a final dot or space (which it
+# strips), or of a device, even with an extension ("NUL.txt").
 # Source: Microsoft, "Naming Files, Paths, and Namespaces".
 _SPECIAL_ON_WINDOWS = re.compile(r'[<>:"|?*]|[. ]$|^(CON|CONIN\$|CONOUT\$|PRN|AUX|NUL|(COM|LPT)[\d¹²³]) *(\.|$)', re.I)
 # Windows has no `pread` and `pwrite`; this lock makes a seek and the following read or write atomic among threads.
@@ -67,7 +73,7 @@ def write_at(fd: int, data: bytes, offset: int) -> None:
 def rename(source: Path, target: Path) -> None:
     """Rename a closed file over a file, or a folder over an empty folder. Raises OSError."""
     if sys.platform == "win32" and source.is_dir() and target.is_dir():
-        retry_while_busy(target.rmdir)
+        retry_while_busy(target.rmdir)  # Windows cannot replace a folder, so this case is not atomic
     retry_while_busy(lambda: source.replace(target))
 
 
@@ -94,7 +100,7 @@ def retry_while_busy(operation: Callable[[], T]) -> T:
                 return operation()
             except PermissionError:
                 time.sleep(_HELD_PAUSE_SECONDS)
-    return operation()
+    return operation()  # the only attempt, or on Windows the last, whose error reaches the caller
 
 
 def is_special_name(name: str) -> bool:
@@ -130,7 +136,10 @@ def sync_file(fd: int) -> None:
 
 
 def sync_folder(folder: Path) -> None:
-    """Sync a folder's entries to disk. Raises OSError."""
+    """Make the creation, renaming and deletion of a folder's files survive a power loss. Raises OSError.
+
+    Syncing a file does not cover its name. Does nothing if the file system cannot sync folders.
+    """
     if sys.platform == "win32":
         try:
             # Windows flushes only a handle with write access, and opens a folder only with the backup flag.
@@ -171,7 +180,7 @@ def is_own_folder(path: Path) -> bool:
     On Windows, permissions are not checked: callers pass folders in the user's profile, which is private.
     """
     status = path.lstat()
-    others_can_write = sys.platform != "win32" and status.st_mode & 0o022
+    others_can_write = sys.platform != "win32" and status.st_mode & 0o022  # the write bits of group and others
     return stat.S_ISDIR(status.st_mode) and status.st_uid == user_id() and not others_can_write
 
 
@@ -191,18 +200,19 @@ def unsafe_mode_reason(path: Path, status: os.stat_result) -> str:
     accepted = f"0600 (chmod 600 {path})" if is_own else "0600, or 0440 with the owner root and this user's group"
     if mode == 0o777:  # what a file system without modes shows for every file
         accepted += "; if chmod has no effect, as under /mnt/c in WSL, move the folder into your home directory"
+    # 0o044 are the read bits of group and others; without them, the fault is a write or execute bit.
     return f"mode {mode:04o} lets others {'read' if mode & 0o044 else 'use'} it; accepted: {accepted}"
 
 
 def is_mounted_read_only(path: Path) -> bool:
     """Return whether the file system of `path` is mounted read-only. Raises OSError."""
-    if sys.platform == "win32":  # its `os.access` reports only the attribute of a file
+    if sys.platform == "win32":  # unknown there: it has no `statvfs`, and `os.access` ignores the mount
         return False
     return bool(os.statvfs(path).f_flag & os.ST_RDONLY)
 
 
 def default_cache() -> Path | None:
-    """Return the user's cache directory, or None without a home folder."""
+    """Return Raclette's folder in the user's cache, which may not exist yet; None without a home folder."""
     if base := os.environ.get("XDG_CACHE_HOME"):
         return Path(base) / "raclette"
     if sys.platform == "win32" and (base := os.environ.get("LOCALAPPDATA")):

@@ -1,9 +1,11 @@
 """Translation of kernel modules to LLVM IR. `raclette.primitives.kernel` defines the language.
 
-A *kernel* is a function in a subset of Python with fixed-width unsigned integers. A *table* is a module-level tuple of
-integers. This module translates statements and assembles the IR text, which `compiler.machine_code` compiles.
+Code that must be fast is written as *kernels*: functions in a subset of Python with fixed-width unsigned integers.
+They can also use *tables* (module-level tuples of integers) and *records* (structs, passed by address).
 
-Each function becomes one IR function; its variables are stack slots that LLVM promotes to registers.
+`translate` first collects all signatures, so that a kernel can call any other. `_Function` then turns each kernel into
+one IR function, and `compiler.machine_code` compiles the joined text. A variable `x` is the stack slot `%x.at`, so
+`x = 5` becomes `store i64 5, ptr %x.at`. That needs no phi nodes here; LLVM promotes the slots to registers.
 """
 
 import ast
@@ -35,6 +37,7 @@ def identity(kernels: Sequence[ModuleType], *others: ModuleType) -> str:
     """
     translator: tuple[ModuleType, ...] = (kernel, flow, writer, expressions, sys.modules[__name__])
     sources = [source_of(module) for module in (*kernels, *others, *translator)]
+    # The IR contains the values of constants, and an imported one can change while these sources stay the same.
     constants = [
         f"{name}={value!r}" for module in kernels for name, value in vars(module).items() if _is_constant(value)
     ]
@@ -47,6 +50,7 @@ def _is_constant(value: Any) -> bool:
 
 def translate(modules: Sequence[ModuleType]) -> str:
     """Return the IR of all functions of these modules, which may call each other. Raises KernelError."""
+    # `shared` also collects the tables and the `declare` lines of LLVM intrinsics, as the functions come to use them.
     shared, sources = Shared(), list[tuple[ModuleType, ast.FunctionDef]]()
     for module in modules:
         for node in ast.parse(inspect.getsource(module)).body:
@@ -67,14 +71,18 @@ def translate(modules: Sequence[ModuleType]) -> str:
 
 
 class _Function(Expressions):
-    """The statement translator. Each `_do_…` handles one kind of statement.
+    """The translator of one kernel. It adds assignments, `return`, `for` and `match` to what its bases translate.
 
-    From the base classes: `_value` translates an expression into a `Value` (IR `text` and width in `bits`, which is 0
-    for an untyped constant); `_coerce` requires a width; `_resolve` looks up a name at compile time. `_emit` emits an
-    instruction and returns its `Value`; `_emit_named` returns only the name. The slot of a variable `x` is
-    `%x.at`. `_allocas`, `_initialisers` and `_lines` collect the stack allocations, the stores that zero them, and the
-    body. `_terminated` says that the current basic block has ended with a branch or return. A `Kind` is a type: a
-    width and, for the address of a struct, its `record` class.
+    The inherited `_translate_body` finds handlers by name: `ast.AugAssign` goes to `_do_augassign`. Also inherited:
+
+    - `_value` translates an expression into a `Value`: IR `text` and width in `bits`, 0 for an untyped constant.
+      `_coerce` gives such a constant a width, and fails for a value of another width. `_fail` raises KernelError.
+    - `_resolve` returns the Python object that a name has at compile time, or None.
+    - `_emit_line` emits an instruction; `_emit` also returns its result as a `Value`, and `_emit_named` as an IR name.
+    - `_begin_block` starts a basic block. The current one falls through to it, unless it is `_terminated` by a branch
+      or return. Unreachable code is dropped.
+    - `_variables` has each local's `Kind` (width and record class, if any), `_lists` each list's length, and
+      `_constants` the current index of each enclosing unrolled loop.
     """
 
     def text(self) -> str:
@@ -96,6 +104,7 @@ class _Function(Expressions):
         linkage = "" if marks.get("exported") else "internal "
         attributes = " alwaysinline" if marks.get("inline") else " noinline" if marks.get("apart") else ""
         head = f"define {linkage}{result_type(signature)} @{signature.name}({parameters}) nounwind{attributes} {{"
+        # The entry block allocates the slots and zeroes the variables, as collected by `_declare`; the body follows.
         return "\n".join([head, "begin.0:", *self._allocas, *self._initialisers, *self._lines, "}"])
 
     def _do_return(self, node: ast.Return) -> None:
@@ -155,6 +164,7 @@ class _Function(Expressions):
         self._emit_line(f"store i{bits} {value.text}, ptr {address}, align 8")
 
     def _assign_tuple(self, target: ast.Tuple, source: ast.expr) -> None:
+        # Evaluate all values before the first store, so that `a, b = b, a` swaps.
         if isinstance(source, ast.Tuple):
             values = [self._value(part) for part in source.elts]
         else:
@@ -169,7 +179,7 @@ class _Function(Expressions):
     def _assign(self, target: ast.expr, value: Value) -> None:
         if isinstance(target, ast.Name):
             self._assign_name(target.id, value, kind=None)
-        elif isinstance(target, ast.Subscript):
+        elif isinstance(target, ast.Subscript):  # `x[2]` is the variable `x.2`, so the index must be constant
             self._assign_name(self._list_variable(target), value, kind=None)
         elif isinstance(target, ast.Attribute):
             address, bits, _ = self._field(target)
@@ -225,7 +235,7 @@ class _Function(Expressions):
     def _range_loop(self, node: ast.For, name: str, bounds: list[Value]) -> None:
         """Translate a `range` loop. As in Python, assigning to the variable does not affect the counter."""
         start, stop = bounds if len(bounds) == 2 else (Value("0", bits=0), bounds[0])
-        bits = stop.bits or start.bits or 64
+        bits = stop.bits or start.bits or 64  # the width of a typed bound, if there is one
         slot, stop = self._stack_slot(bits), self._coerce(stop, bits)
         self._emit_line(f"store i{bits} {self._coerce(start, bits).text}, ptr {slot}")
         test, body, after = (self._new_name(label) for label in ("for", "body", "after"))
@@ -254,7 +264,7 @@ class _Function(Expressions):
                 if numbers is not None or not isinstance(case.guard, ast.Compare):
                     self._fail("a guard must have the form `case _ if x in TABLE`")
                 numbers = self._guard_numbers(case.guard, node.subject)
-            if numbers is None:
+            if numbers is None:  # a wildcard without a guard
                 default_body = case.body
                 continue
             if (number := max(numbers, default=0)) >> subject.bits or min(numbers, default=0) < 0:

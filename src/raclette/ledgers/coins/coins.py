@@ -1,12 +1,15 @@
 """The `coins` ledger: money as unspent transaction outputs (UTXO), each spent once and whole.
 
-Any transaction that satisfies an output's script can spend it. An address's balance is the sum of the outputs locked to
-it, indexed in `records`. The fee is inputs minus outputs; the mempool ranks by fee per gas. `decode` runs all stateless
-checks once.
+As in Bitcoin, an output is an amount and a script, its *lock*; any transaction that satisfies the lock can spend it.
+The fee is inputs minus outputs. Each input repeats the amount and lock of the output that it spends. So `decode` can
+run the scripts once, without the state, and `admit` (for the mempool) and `execute` (for a block) need not repeat them.
 
-An *outpoint* identifies an output by transaction hash and index. A `Coin` is an output with its outpoint (`place` is
-the index). A `Spend` is a decoded transaction, and its `coins` are its inputs. It may carry one request (`asks`): to
-register a name in the *directory*, or to change the validator registry (the *roll*).
+- An *outpoint* identifies an output by transaction hash and index.
+- A `Coin` is an `output` with that `hash` and index (`place`).
+- A `Spend` is a decoded transaction, kept in `Transaction.detail`. Its `coins` are its inputs. It may carry one request
+  (`asks`): to register a name in the *directory*, or to change the validator registry (the *roll*).
+- An output's *owner* is the address of a standard lock, or else 20 bytes of the lock's hash. The module `records`
+  indexes the unspent outputs by owner, and their sum is that owner's balance.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -50,7 +53,7 @@ from raclette.primitives.spelling import parse_hex, quoted
 # Recommended parameters of a new genesis.
 RECOMMENDED_PARAMETERS: Mapping[str, Any] = MappingProxyType({"names": True, "indexBySize": True})
 _PARAMETERS = ("names", "indexBySize", "rollByStake")  # `Coins.__init__` unpacks them in this order
-_ACCOUNT_KEYS = ("balance", "name", "publicKey", "node")
+_ACCOUNT_KEYS = ("balance", "name", "publicKey", "node")  # the keys allowed in an entry of genesis `alloc`
 
 
 class Coins:
@@ -107,13 +110,14 @@ class Coins:
         unspent = Unspent(writer, by_size=self._by_size)
         for coin in coins:
             unspent.add(coin)
-        unspent.write()
-        return writer.entries | genesis_roll(alloc)
+        unspent.write()  # puts the outputs and their owners' indexes into `writer`
+        return writer.entries | genesis_roll(alloc)  # the roll lists the accounts that have a "node"
 
     def decode(self, raw: bytes) -> Transaction:
         """Decode, run the scripts and all other stateless checks. Raises only Refused.
 
-        `sender` is the owner of the first input, and `conflicts` are the spent outpoints.
+        `sender` is the owner of the first input, and `conflicts` are the spent outpoints, by which the mempool detects
+        double spends.
         """
         try:
             spend = decode_spend(raw, self.chain_id, names=self._names)
@@ -128,7 +132,7 @@ class Coins:
             keccak256(raw),
             spend.owner,
             nonce=None,
-            fee=spend.fee // gas,
+            fee=spend.fee // gas,  # per gas, by which the mempool ranks
             gas=gas,
             conflicts=outpoints,
             detail=spend,
@@ -165,6 +169,7 @@ class Coins:
         unmatched = tuple(
             coin for coin in spend.coins if coin.output not in outputs_by_hash.get(coin.hash, ())[coin.place :][:1]
         )
+        # `fee` is a stored field, so leaving out inputs does not affect the check of the fee.
         obstacle = find_obstacle(spend._replace(coins=unmatched), state, self.base_fee, transaction.gas)
         if obstacle is not None:
             raise Refused(*obstacle)
@@ -183,7 +188,7 @@ class Coins:
         return result
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:
-        """Return the sum of all unspent outputs."""
+        """Return the sum of all unspent outputs among the state's (key, value) `entries`."""
         return sum(amount_of(key, value) for key, value in entries)
 
     def stake(self, account: bytes, state: StateReader) -> int:
@@ -193,10 +198,13 @@ class Coins:
     def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
         """Answer a query about an address (20 bytes or text), unless noted otherwise. Raises Misuse.
 
-        "balance" -> the sum of its unspent outputs; "outputs" -> up to 1,000 of them as {"outpoint", "hash", "index",
-        "amount", "lock", "owner"}, ordered by outpoint (optional second argument: start after this outpoint); "largest"
-        -> up to 1,000, largest first (optional: the minimum amount); "output" (an outpoint, 36 bytes or 0x text) ->
-        that output, or None unless unspent; "account", "public_key" and "whois" as in `bank`, without a nonce.
+        - "balance": the sum of its unspent outputs.
+        - "outputs": up to 1,000 of them (see `_coin_json`) by outpoint; optionally, after the outpoint in argument 2.
+        - "largest": up to 1,000 of them, largest first; optionally, of at least the amount in argument 2.
+        - "output", about an outpoint (36 bytes or 0x text): that output, or None unless it is unspent.
+        - "public_key": the key that it has published in the directory, or None.
+        - "account": its balance, name and public key, in the form of the `bank` ledger; the nonce is None.
+        - "whois", about a name: its address and public key, or None.
         """
         if path not in _QUERIES:
             raise UnknownQuery(f"the coins ledger has no query {path!r}; accepted: {', '.join(_QUERIES)}")

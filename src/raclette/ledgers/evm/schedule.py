@@ -1,5 +1,12 @@
 """Gas schedule and opcode table of each fork, from which both interpreters are built.
 
+A fork is a revision of Ethereum's rules; later forks compare greater. An opcode costs *fixed* gas, listed here, plus
+*dynamic* gas, which the interpreter computes from its operands and the state. Each change is listed once, by its fork:
+
+- A new opcode is a row of `_OPCODES`, and a later change of its fixed gas is in `_FIXED_GAS`. `opcodes_of` merges both.
+- Any other value that changes is a field of `Prices`, with its changes in `_PRICES`. `prices_of` merges both.
+- The constants are the same in all forks that use them; the code that uses them tests the fork.
+
 The EVM interpreters are `plain` (Python) and `native` (compiled). To report the same error, both check in this order:
 the opcode exists, stack limits, fixed gas, write permission, dynamic gas, then everything else. A word has 32 bytes.
 
@@ -12,35 +19,36 @@ from typing import NamedTuple
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.opcodes import DUPS, LOGS, NAMES, PUSHES, SWAPS, Op
 
-STACK_MAX = 1024
+STACK_MAX = 1024  # items on the stack of one call
 # Maximum call depth; the outermost call has depth 0.
 DEPTH_MAX = 1024
 # Number of earlier blocks whose hashes BLOCKHASH returns.
 HASHES_KEPT = 256
 
-GAS_TRANSACTION = 21_000
+GAS_TRANSACTION = 21_000  # the base cost of every transaction
 GAS_ZERO_BYTE = 4  # per zero byte of a transaction's data
-GAS_ACCESS_ADDRESS = 2_400  # EIP-2930: per address, and below per slot, of an access list
-GAS_ACCESS_SLOT = 1_900
-GAS_AUTHORIZATION = 25_000  # EIP-7702; half comes back if the account exists
-REFUND_AUTHORIZATION = 12_500
-GAS_TOKEN_FLOOR = 10  # EIP-7623; call data counts one token per zero byte, and four per other byte
+GAS_ACCESS_ADDRESS = 2_400  # EIP-2930: per address in a transaction's access list
+GAS_ACCESS_SLOT = 1_900  # per storage slot in that list
+GAS_AUTHORIZATION = 25_000  # EIP-7702: per authorization, by which an account delegates to a contract's code
+REFUND_AUTHORIZATION = 12_500  # if that account already exists
+# EIP-7623: a transaction pays at least GAS_TRANSACTION plus this much per token of its data. A zero byte is one token.
+GAS_TOKEN_FLOOR = 10
 TOKENS_NONZERO_BYTE = 4
-GAS_BLOB = 2**17  # EIP-4844: blob gas, which has a price of its own
+GAS_BLOB = 2**17  # EIP-4844: per blob of attached data, in blob gas, which has a price of its own
 
-# EIP-2929: a transaction's first access is cold; later ones cost GAS_WARM.
+# EIP-2929: a transaction's first access to an account or storage slot is cold; later ones cost GAS_WARM.
 GAS_WARM = 100
 GAS_COLD_ACCOUNT = 2_600
 GAS_COLD_SLOT = 2_100
 
-GAS_MEMORY_WORD = 3
+GAS_MEMORY_WORD = 3  # the linear part of the cost of memory; the interpreters add words**2 // 512
 GAS_COPY_WORD = 3
 GAS_KECCAK_WORD = 6
 GAS_LOG_BYTE = 8
 GAS_WRITE_NEW = 20_000  # SSTORE that makes a zero slot non-zero
 GAS_WRITE = 5_000  # SSTORE to a slot that is already non-zero
-GAS_CALL_VALUE = 9_000
-GAS_NEW_ACCOUNT = 25_000
+GAS_CALL_VALUE = 9_000  # extra for a call that transfers value
+GAS_NEW_ACCOUNT = 25_000  # extra for a CALL or SELFDESTRUCT that creates the receiving account
 GAS_CODE_BYTE = 200  # per byte of code that a creation stores
 # Free gas for a callee that receives value: enough for a log, too little for a write.
 STIPEND = 2_300
@@ -66,14 +74,14 @@ class Prices(NamedTuple):
     creation: int = 0  # extra for a transaction that creates a contract
     exp_byte: int = 10  # per byte of EXP's exponent
     initcode_word: int = 0  # per word of init code, the code that creates a contract
-    code_max: int | None = None
+    code_max: int | None = None  # of a deployed contract
     initcode_max: int | None = None
     refund_clearing: int = 15_000  # for setting a storage slot to zero
     refund_selfdestruct: int = 24_000
     # Refunds are at most the gas used divided by this.
     refund_divisor: int = 2
     gas_per_transaction: int | None = None  # cap on a transaction's gas limit
-    blobs_per_transaction: int = 0
+    blobs_per_transaction: int = 0  # the most allowed; 0 in forks without blobs
 
 
 # Columns: the fork that introduced the opcode, the opcode, items popped, items pushed, and its original fixed gas.
@@ -138,7 +146,7 @@ _OPCODES = (
     (Fork.FRONTIER, Op.MSTORE, 2, 0, 3),
     (Fork.FRONTIER, Op.MSTORE8, 2, 0, 3),
     (Fork.FRONTIER, Op.SLOAD, 1, 1, 50),
-    (Fork.FRONTIER, Op.SSTORE, 2, 0, 0),
+    (Fork.FRONTIER, Op.SSTORE, 2, 0, 0),  # all of its gas is dynamic
     (Fork.FRONTIER, Op.JUMP, 1, 0, 8),
     (Fork.FRONTIER, Op.JUMPI, 2, 0, 10),
     (Fork.FRONTIER, Op.PC, 0, 1, 2),
@@ -165,7 +173,7 @@ _OPCODES = (
     (Fork.FRONTIER, Op.SELFDESTRUCT, 1, 0, 0),
 )
 
-# Changes of opcodes' fixed gas, oldest fork first, so that later entries override earlier ones.
+# New fixed gas by opcode name, oldest fork first, so that later entries override earlier ones.
 _FIXED_GAS: dict[Fork, dict[str, int]] = {
     # EIP-150
     Fork.TANGERINE: {

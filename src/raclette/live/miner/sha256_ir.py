@@ -3,10 +3,12 @@
 This is the proof-of-work search that `kernel.py` compiles. sha256d is SHA-256 applied twice, and the *prehash* is the
 hash of a block header without its proof of work.
 
+`search_module` builds the loop, `compress` spells out SHA-256, and `Emitter` turns its operations into instructions.
+
 The message `prehash (32) || nonce (8)` and its padding fill one SHA-256 block; its 32-byte digest fills another. Each
-lane of a vector tries its own nonce. In the first block only message word 9 (the nonce's low half) differs between
-lanes, so most of the early rounds and schedule is the same for all: a `Value` here is known at one of three moments,
-and every operation happens as early as its operands allow:
+element (*lane*) of a SIMD vector tries its own nonce, and the nonces of one iteration are a *group*. In the first block
+only message word 9 (the nonce's low half) varies, so the work that does not depend on it can leave the loop. For that,
+each `Value` has the *stage* at which it is known, and an operation runs at the latest stage of its operands:
 
 - CONSTANT: when the IR is built (padding, round constants, initial state): a Python int, folded here;
 - SCALAR: when a call begins (prehash, high half of the nonce): one 32-bit operation before the loop;
@@ -106,7 +108,7 @@ class Emitter:
         return self._combine(a, b, lambda x, y: x & y, "and_")
 
     def rotate(self, value: Value, bits: int) -> Value:
-        """Emit a right rotation, as one funnel shift."""
+        """Emit a right rotation, as LLVM's funnel shift `fshr`, which shifts the word joined to a copy of itself."""
         if value.stage is Stage.CONSTANT:
             word = _int(value)
             return constant(word >> bits | word << (WORD_BITS - bits))
@@ -128,6 +130,7 @@ class Emitter:
             return self._literal(_int(value), self._vector)
         key = id(value.content)
         if key not in self._splats:
+            # Put the scalar into lane 0; a shuffle with a mask of zeros then copies that lane to all.
             undefined = ir.Constant(self._vector, ir.Undefined)
             first = self._before.insert_element(undefined, value.content, ir.Constant(self._word, 0))
             shuffle_mask = ir.Constant(ir.VectorType(self._word, self._lanes), [0] * self._lanes)
@@ -139,7 +142,7 @@ class Emitter:
         stage = max(a.stage, b.stage)
         if stage is Stage.CONSTANT:
             return constant(fold(_int(a), _int(b)))
-        if operation == "add" and a == constant(0):
+        if operation == "add" and a == constant(0):  # `add` starts each sum with 0, which needs no instruction
             return b
         builder, _ = self._builder_and_type(stage)
         return Value(stage, getattr(builder, operation)(self._operand(a, stage), self._operand(b, stage)))
@@ -163,20 +166,20 @@ def _int(value: Value) -> int:
 
 
 def _sigma(emit: Emitter, value: Value, rotations: tuple[int, int], last: Value) -> Value:
-    """Emit one of the standard's four sigma functions: the XOR of two rotations of `value` and of `last`."""
+    """Emit a sigma function: the XOR of two rotations of `value` with `last`, its third rotation or its shift."""
     first, second = rotations
     return emit.xor(emit.xor(emit.rotate(value, first), emit.rotate(value, second)), last)
 
 
 def compress(emit: Emitter, message: Sequence[Value], rounds: int = 64) -> list[Value]:
-    """Emit SHA-256's compression of one block from the initial state. Schedule words are emitted when first used."""
+    """Emit the SHA-256 of one padded block of 16 words, and return the digest's 8 words. Names follow FIPS 180-4."""
     words = list(message)
     a, b, c, d, e, f, g, h = initial = [constant(word) for word in INITIAL_STATE]
     for index in range(rounds):
         if index >= 16:
             words.append(_schedule(emit, words, index))
         big_sigma1 = _sigma(emit, e, (6, 11), emit.rotate(e, 25))
-        choose = emit.xor(g, emit.and_(e, emit.xor(f, g)))
+        choose = emit.xor(g, emit.and_(e, emit.xor(f, g)))  # Ch: the bit of f where e has 1, else that of g
         t1 = emit.add(h, big_sigma1, choose, constant(ROUND_CONSTANTS[index]), words[index])
         big_sigma0 = _sigma(emit, a, (2, 13), emit.rotate(a, 22))
         majority = emit.xor(emit.and_(a, b), emit.and_(c, emit.xor(a, b)))
@@ -198,19 +201,23 @@ def search_module(lanes: int) -> ir.Module:
     `words` are message words 0..8 (prehash and the nonce's high half) as native integers. It tries `groups` groups of
     `lanes` nonces whose low halves start at `low`, and returns the index of the first group in which a digest's first
     word is at most `top`, or -1. The digest's other words are not compared, so the caller must check that group.
+
+    `top` is the highest 32 bits of the proof-of-work target. The first group is tried even if `groups` is 0. The low
+    halves wrap around at 2**32 without a carry into the high half.
     """
     word, long = ir.IntType(WORD_BITS), ir.IntType(64)
     module = ir.Module(name=FUNCTION)
     signature = ir.FunctionType(long, [word.as_pointer(), word, long, word])
     function = ir.Function(module, signature, FUNCTION)
     pointer, low, groups, top = function.args
+    # `entry` runs once, `loop` hashes one group, `again` advances to the next, and the last two return.
     entry, loop, again, found, missed = (
         function.append_basic_block(name) for name in ("entry", "loop", "again", "found", "missed")
     )
     before, inside = ir.IRBuilder(entry), ir.IRBuilder(loop)
     emit = Emitter(module, before, inside, lanes)
     # The message words that all lanes share: eight of the prehash, and the nonce's high half.
-    header = [Value(Stage.SCALAR, before.load(before.gep(pointer, [ir.Constant(word, index)]))) for index in range(9)]
+    shared = [Value(Stage.SCALAR, before.load(before.gep(pointer, [ir.Constant(word, index)]))) for index in range(9)]
     vector = ir.VectorType(word, lanes)
     lane_offsets = ir.Constant(vector, list(range(lanes)))
     first_nonces = before.add(emit.lanes(Value(Stage.SCALAR, low)), lane_offsets)
@@ -220,7 +227,7 @@ def search_module(lanes: int) -> ir.Module:
     group, nonces = inside.phi(long), inside.phi(vector)
     # SHA-256's padding is a 1 bit, zeros, and the message's length in bits.
     padding = [constant(0x80000000), *[constant(0)] * 4, constant(40 * 8)]
-    inner = compress(emit, [*header, Value(Stage.LANES, nonces), *padding])
+    inner = compress(emit, [*shared, Value(Stage.LANES, nonces), *padding])
     padding = [constant(0x80000000), *[constant(0)] * 6, constant(32 * 8)]
     digest = compress(emit, [*inner, *padding])
     hits = inside.icmp_unsigned("<=", emit.lanes(digest[0]), limit)
@@ -234,9 +241,10 @@ def search_module(lanes: int) -> ir.Module:
     ir.IRBuilder(found).ret(group)
     ir.IRBuilder(missed).ret(ir.Constant(long, -1))
 
+    # The loop's variables get their first values from `entry`, and all later ones from `again`.
     group.add_incoming(ir.Constant(long, 0), entry)
     group.add_incoming(next_group, again)
     nonces.add_incoming(first_nonces, entry)
     nonces.add_incoming(next_nonces, again)
-    before.branch(loop)
+    before.branch(loop)  # only now, since `compress` has also appended its SCALAR operations to `entry`
     return module

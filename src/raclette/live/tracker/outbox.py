@@ -4,9 +4,10 @@ The tracker is the peer discovery server, and announces who joins and leaves. An
 before its first attempt, and retried with exponential back-off and jitter until it is acknowledged or too old. Its
 *content hash* identifies it, and a receiver may get it more than once.
 
-The outbox sends and writes nothing itself. The methods that take `now` (ns) return *effects*, which the caller
-performs in order; a `Write` precedes the `Dispatch` that relies on it. `up` and `down` report which peers are
-connected.
+The outbox sends and writes nothing itself. Its owner calls `start` once, `put` for new payloads, `up` and `down` when a
+peer connects or disconnects, `acknowledged` for a peer's answer, and `fired` when the timer expires. The methods that
+take `now` (ns) update the entries and end in `_send_due`, so any of them may also send unrelated entries. They return
+*effects*, which the owner performs in order; a `Write` precedes the `Dispatch` that relies on it.
 """
 
 from collections.abc import Sequence
@@ -91,8 +92,8 @@ class Entry:
     content_hash: bytes
     payload: bytes
     created: int
-    attempts: int = 0
-    due: int = 0
+    attempts: int = 0  # sends since the back-off was last reset
+    due: int = 0  # the default makes an entry that is loaded from the store due at once
     acknowledged: tuple[bytes, ...] = ()
 
     @property
@@ -102,7 +103,7 @@ class Entry:
         return wanted - len(self.acknowledged)
 
     def encode(self) -> bytes:
-        """Encode for storage, without `attempts`: back-off resets after a restart."""
+        """Encode for storage, without the hash (it is in the key), `attempts` and `due` (a restart resets them)."""
         # The destination is stored in three fields: the flag `one` selects the single `peer`, else any `count` peers.
         one = isinstance(self.destination, bytes)
         peer = self.destination if isinstance(self.destination, bytes) else b""
@@ -132,17 +133,18 @@ class Outbox:
         """Load the stored entries; `start` sends them. Raises StoreDamaged."""
         self.limits = limits or OutboxLimits()
         self._random = random
-        self._entries: dict[bytes, Entry] = {}
+        self._entries: dict[bytes, Entry] = {}  # by content hash
         # Destination (None: any peers) -> the hashes of its entries. Dictionaries with None values are ordered sets.
         self._by_receiver: dict[bytes | None, dict[bytes, None]] = {}
         # A heap of (due time, tie-breaker, content hash). An item is obsolete, and skipped, if its entry is gone or has
         # another due time.
         self._due: list[tuple[int, int, bytes]] = []
-        self._bytes = 0
+        self._bytes = 0  # the total size of their payloads
         self._sequence = 0  # the last tie-breaker in `_due`
         self._linked: dict[bytes, None] = {}  # the connected peers
         # When the retry timer fires; None if none is set.
         self._timer_at: int | None = None
+        # The scan's end is exclusive, so it is one byte longer than the highest possible key.
         for key, value in reader.scan(Table.OUTBOX, ENTRY_PREFIX, ENTRY_PREFIX + b"\xff" * (HASH_BYTES + 1)):
             try:
                 entry = Entry.decode(key[len(ENTRY_PREFIX) :], value)
@@ -179,7 +181,7 @@ class Outbox:
         return self._send_due(now, Batch(), effects=[])
 
     def up(self, now: int, peer: bytes) -> tuple[OutboxEffect, ...]:
-        """Add a link: entries that this peer can acknowledge are due at once, and their back-off resets."""
+        """Add a connected peer: entries that it can acknowledge are due at once, and their back-off resets."""
         self._linked[peer] = None
         for content_hash in (*self._by_receiver.get(peer, ()), *self._by_receiver.get(None, ())):
             entry = self._entries[content_hash]
@@ -189,11 +191,11 @@ class Outbox:
         return self._send_due(now, Batch(), effects=[])
 
     def down(self, peer: bytes) -> None:
-        """Remove a link."""
+        """Note that a peer has disconnected. Its entries keep waiting."""
         self._linked.pop(peer, None)
 
     def drop(self, now: int, peer: bytes) -> tuple[OutboxEffect, ...]:
-        """Discard the entries addressed to this peer."""
+        """Discard the entries addressed to this peer, without reporting them as `Dropped`."""
         batch = Batch()
         for content_hash in tuple(self._by_receiver.get(peer, ())):
             self._remove(self._entries[content_hash], batch)
@@ -202,9 +204,10 @@ class Outbox:
     def put(
         self, now: int, payloads: Sequence[bytes], destination: Destination, *, hashes: Sequence[bytes] = ()
     ) -> tuple[OutboxEffect, ...]:
-        """Store and send payloads; known ones stay unchanged.
+        """Store and send payloads; one whose hash already waits is ignored, even if its destination differs.
 
-        Raises Refused (outbox-full, oversized). `hashes` identify the payloads; the default is SHA-256.
+        `hashes` replace the payloads' SHA-256 as content hashes. Raises Refused (outbox-full, oversized) or Misuse, and
+        then stores none of the payloads.
         """
         keys = list(hashes) or [sha256(payload) for payload in payloads]
         if len(keys) != len(payloads) or any(len(key) != HASH_BYTES for key in keys):
@@ -252,7 +255,7 @@ class Outbox:
 
     def _send_due(self, now: int, batch: Batch, effects: list[OutboxEffect]) -> tuple[OutboxEffect, ...]:
         """Send or expire the due entries. Return `effects`, the write of `batch`, the sends, and the next timer."""
-        sends: list[OutboxEffect] = []
+        sends: list[OutboxEffect] = []  # `Dispatch` and `Dropped`; both count towards `burst_max`
         while self._due and self._due[0][0] <= now and len(sends) < self.limits.burst_max:
             due, _, content_hash = heappop(self._due)
             entry = self._entries.get(content_hash)
@@ -287,6 +290,7 @@ class Outbox:
 
     def _arm_timer(self, now: int) -> list[OutboxEffect]:
         """Return a timer for the next due entry, unless the running timer fires early enough."""
+        # Pop obsolete items, so that `_due[0][0]` is the earliest time at which an entry is due.
         while self._due:
             due, _, content_hash = self._due[0]
             entry = self._entries.get(content_hash)
@@ -295,6 +299,7 @@ class Outbox:
             heappop(self._due)
         if not self._due or (self._timer_at is not None and now < self._timer_at <= self._due[0][0]):
             return []
+        # Entries that a full burst left over are already due, and wait `burst_pause`. SetTimer replaces the old timer.
         self._timer_at = max(self._due[0][0], now + self.limits.burst_pause)
         return [SetTimer(RETRY, self._timer_at - now)]
 
@@ -308,7 +313,7 @@ class Outbox:
         entry.due = due
         self._sequence += 1
         heappush(self._due, (due, self._sequence, entry.content_hash))
-        if len(self._due) > 2 * len(self._entries) + 64:  # most items are obsolete
+        if len(self._due) > 2 * len(self._entries) + 64:  # most items are obsolete; 64 spares small heaps the rebuild
             # Keep the (due time, tie-breaker, hash) items whose entry exists and still has that due time.
             self._due = [
                 item for item in self._due if (known := self._entries.get(item[2])) is not None and known.due == item[0]

@@ -4,9 +4,13 @@ A *rule* is user code that varies Bitcoin's fork choice, rewards or difficulty. 
 the search for attacks call it only through these functions, so that it means the same everywhere (MIN-1 in
 spec/mining.md).
 
-`ours` and `theirs` are the blocks above a fork, on the node's branch and on the competing one; `tied` counts the
-branches in a tie. A *stale* block is one outside the chain; a later block may *reference* it, like an uncle in
-Ethereum.
+- Fork choice: `switch_probability` asks `compare`, and `tie` if that gives 0. `ours` and `theirs` are the blocks above
+  a fork, on the node's branch and on the competing one. `tied` counts the branches in a tie, these two included.
+- References: a block may *reference* blocks outside its chain (*stale* ones), like uncles in Ethereum. Those that pass
+  `unreferenced` and then `may_reference` are the candidates, from which `references` selects.
+- Money: `payments` wraps `Rule.rewards`, and `rewards` reduces its result to miners. 1 is the standard block reward.
+
+Results must have exactly the expected type. Floats are refused, since all nodes must compute equal results.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
@@ -25,7 +29,8 @@ REFERENCES_MAX = 5
 REFERENCE_DEPTH_MAX = 64
 REWARD_MAX = 1_000
 PAYMENTS_MAX = 64
-# A fork with a longer branch than this is decided by work alone, which bounds the cost of one block.
+# If a branch has more blocks than this, `forkchoice` does not ask the rule and takes the one with more proof of work.
+# That bounds the cost of handling one block.
 RACE_MAX = 128
 
 SomeBlock = TypeVar("SomeBlock", bound=Block)
@@ -62,6 +67,7 @@ def compare(rule: Rule, ours: Branch, theirs: Branch) -> Number:
         return len(ours) - len(theirs)
     result: Number = _call(rule, rule.compare, ours, theirs)
     if not _is_number(result):
+        # The default `compare` subtracts two results of `Rule.weight`, so either method may be at fault.
         raise _bad_result(rule, "compare (or weight)", result, "an int or a Fraction")
     return result
 
@@ -87,8 +93,9 @@ def unreferenced(rule: Rule, parent: Block, blocks: Iterable[SomeBlock]) -> list
 
     They are at most `reference_depth` heights below that child, and its chain neither contains nor references them.
     """
-    lowest = max(parent.height + 1 - rule.reference_depth, 1)
+    lowest = max(parent.height + 1 - rule.reference_depth, 1)  # height 0 has only genesis, which is never stale
     eligible = [block for block in blocks if lowest <= block.height <= parent.height]
+    # Walk down the chain. An ancestor below `lowest` can neither be an eligible block nor reference one.
     ancestor: Block | None = parent
     while eligible and ancestor is not None and ancestor.height >= lowest:
         eligible = [block for block in eligible if block != ancestor and block not in ancestor.references]
@@ -108,7 +115,10 @@ def may_reference(rule: Rule, parent: Block, stale: Block) -> bool:
 
 
 def references(rule: Rule, parent: Block, candidates: Sequence[SomeBlock]) -> tuple[SomeBlock, ...]:
-    """Return the valid `candidates` (lowest first, then by arrival) that a miner references. Raises RuleError."""
+    """Return those `candidates` that a new block on `parent` references. Raises RuleError.
+
+    The caller passes only valid candidates, sorted by height and then by arrival.
+    """
     if not candidates:
         return ()
     result = _call(rule, rule.references, parent, tuple(candidates))
@@ -145,7 +155,7 @@ def payments(rule: Rule, block: Block) -> list[tuple[Block, Number]]:
 def difficulty(rule: Rule, parent: Block, usual: int) -> int:
     """Return the difficulty that the rule asks of a block on `parent`. Raises RuleError.
 
-    `usual` is the result of the chain's standard difficulty adjustment.
+    `usual` is the result of the chain's standard difficulty adjustment. The caller clamps the result to its range.
     """
     result = _call(rule, rule.difficulty, parent, usual)
     if type(result) is not int:
@@ -154,10 +164,10 @@ def difficulty(rule: Rule, parent: Block, usual: int) -> int:
 
 
 def summary(rule: Rule, race: Race) -> Hashable | None:
-    """Return the rule's summary of a race, or None. Raises RuleError.
+    """Return the rule's summary of a race, or None if everything about it may matter. Raises RuleError.
 
-    A race is a fork between an attacker and the honest miners. The search for attacks uses summaries to merge
-    equivalent states.
+    A race is a fork between an attacker and the honest miners. The search for attacks merges races that differ only
+    in details that the summary omits, so it must hold all that the rule's later decisions depend on.
     """
     result: Hashable | None = _call(rule, rule.summary, race)
     try:
@@ -181,7 +191,7 @@ def _call(rule: Rule, function: Callable[..., Any], *arguments: object) -> Any:
     """Call a rule's function; turn its exception into a RuleError with the line in the rule's file."""
     try:
         return function(*arguments)
-    except InvalidHeader:  # The chain lacks an ancestor, which is not the rule's fault.
+    except InvalidHeader:  # The rule has read an ancestor that the chain lacks, which is not the rule's fault.
         raise
     except (Exception, SystemExit) as error:
         # Skip this function's frame, and report the innermost one outside this package: that is the user's code.

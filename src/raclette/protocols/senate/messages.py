@@ -1,12 +1,20 @@
 """The immutable messages of the senate protocol (spec/senate.md).
 
-At each height the stakeholders (*holders*) draw lottery tickets, and those with the best (*directors*) build candidate
-blocks. A committee of seats drawn by stake, whose owners are the *senators*, votes on them in rounds.
+Senate is proof of stake with PBFT's voting, run for one height at a time:
 
-A `Claim` is a signature with its author and digest; a `Lot` is the same for an output of a verifiable random function
-(VRF). The node verifies all `claims()` of a message before the engine sees it, and a field `proof` holds them
-precomputed. `sender` is the author's node id. Weights come from the chain's state. A block's body travels separately
-from the message and is attached by `with_block`.
+1. The stakeholders (*holders*) draw lottery tickets, and announce them (`Entry`).
+2. Those with the best tickets (*directors*) each build a block (`Candidate`).
+3. Voting *seats* are drawn by stake; their owners are the *senators*. The round's leader, a senator, picks a block
+   (`Proposal`). A quorum of seats for `Prepare` *locks* it, and one for `Commit` makes it final (`Committed`).
+4. If a round stalls, a quorum for `Timeout` starts the next, whose leader must propose their highest lock, if any.
+
+The node verifies a message's `claims()` before the engine sees it. A `Claim` is a signature with its author and digest;
+a `Lot` is the same for an output of a verifiable random function (VRF). Fields that several messages have:
+
+- `sender` is the author's node id, and `claim` the author's signature. Its seats are read from the chain's state.
+- `proof` holds all claims of the message, including `claim` if it has one.
+- `block` is the body of `header`. It travels separately, and is None until `with_block` attaches it.
+- `kind` is the name of the message's type.
 """
 
 from dataclasses import dataclass, replace
@@ -30,20 +38,20 @@ class Lock(NamedTuple):
 
 
 class Excuse(NamedTuple):
-    """One TIMEOUT inside a justification. `lock_rank` is its lock's round plus 1, or 0 for none."""
+    """One TIMEOUT inside a justification: enough to verify its signature, without the votes of its lock."""
 
     sender: bytes
-    lock_rank: int
-    lock_hash: bytes
+    lock_rank: int  # the lock's round plus 1, or 0 without a lock
+    lock_hash: bytes  # the locked block's hash, or b"" without a lock
     signature: bytes
 
 
 class Justification(NamedTuple):
-    """Proof that `round` may begin: a quorum of TIMEOUTs for the previous one, by sender, and their highest lock."""
+    """Proof that `round` may begin: TIMEOUTs of a quorum of seats for the previous round."""
 
     round: int
-    excuses: tuple[Excuse, ...]
-    lock: Lock | None
+    excuses: tuple[Excuse, ...]  # sorted by sender
+    lock: Lock | None  # of the highest round that an excuse names; None if none has a lock
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +94,7 @@ class Candidate:
 class Proposal:
     """A round leader's proposal of a director's block, with a justification above round 0.
 
-    It carries the director's signature unless the block is the justification's lock.
+    `director_signature` is copied from the `Candidate`; it is b"" if the block is that of the justification's lock.
     """
 
     round: int
@@ -100,7 +108,7 @@ class Proposal:
     kind: ClassVar[str] = "proposal"
 
     def claims(self) -> tuple[Claim, ...]:
-        """Return the signatures of leader and director, the lots, and those in the justification."""
+        """Return the signatures of leader and director, the header's two lots, and the justification's signatures."""
         return self.proof
 
     def with_block(self, block: Block) -> "Proposal":
@@ -110,7 +118,7 @@ class Proposal:
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """A senator's vote for a block at (height, round)."""
+    """Base of `Prepare` and `Commit`: a senator's vote for a block at (height, round)."""
 
     height: int
     round: int
@@ -140,7 +148,7 @@ class Commit(Vote):
 
 @dataclass(frozen=True, slots=True)
 class Timeout:
-    """TIMEOUT: the sender stops voting in this round and shows its highest lock."""
+    """TIMEOUT: the sender stops voting in this round and shows its lock of the latest round, if it has any."""
 
     height: int
     round: int

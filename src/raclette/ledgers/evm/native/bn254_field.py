@@ -1,13 +1,16 @@
 """Native field arithmetic of BN254 in Montgomery form. `precompiles.bn254.field` is the Python reference.
 
-x is stored as x * 2**256, so products need no division (Montgomery, Modular Multiplication Without Trial Division,
-1985). An Fp2 element is a + b*i with i * i = -1, in 512 bits with b above a. An Fp12
-element is six of them at an address: the coefficients of 1, w, w**2 ... w**5, where w**6 = 9 + i.
+The EVM's precompiles for the elliptic curve BN254 compute in three fields, each built on the one before:
 
-The EVM's elliptic-curve precompiles use these functions, which are compiled to machine code
-(`raclette.primitives.kernel`). The Fp12 functions take addresses and store their result at `to`, which may be an
-operand's address. `scratch(n)` allocates n bytes on the stack, `unrolled(n)` is an unrolled `range(n)`, and a cast such
-as `u64(x)` keeps the low bits. `fill` and `copy` take their arguments like C's memset and memmove.
+- Fp, the integers modulo PRIME, as u256. x is stored as x * 2**256 % PRIME, so products need no division (Montgomery,
+  Modular Multiplication Without Trial Division, 1985). Operands must be in this form and below PRIME, as results are.
+- Fp2, the numbers a + b*i with i * i = -1, as u512 with b in the high half.
+- Fp12, the polynomials in w over Fp2 with w**6 = 9 + i, as the address (u64) of the coefficients of 1, w ... w**5.
+  These functions store their result at `to`, which may be an operand's address.
+
+The functions are compiled to machine code (`raclette.primitives.kernel`), where integers wrap around at their width. A
+cast such as `u64(x)` keeps the low bits, and a local without another type is a u64. `scratch(n)` allocates n bytes on
+the stack, `unrolled(n)` is an unrolled `range(n)`, and `fill` and `copy` are C's memset and memmove.
 """
 
 from __future__ import annotations
@@ -19,17 +22,20 @@ PRIME = field.PRIME
 FP2_BYTES = 64
 FP12_BYTES = 6 * FP2_BYTES
 _RADIX = 2**256
-ONE = _RADIX % PRIME
+ONE = _RADIX % PRIME  # 1 in Montgomery form
 _RADIX_SQUARED = _RADIX**2 % PRIME
+# A digit has 64 bits, and digits are listed lowest first.
 _PRIME_DIGITS = tuple(PRIME >> 64 * position & 2**64 - 1 for position in range(4))
-# -1 / PRIME modulo 2**64. A digit has 64 bits, and digits are listed lowest first.
+# -1 / PRIME modulo 2**64.
 _NEGATED_INVERSE = -pow(PRIME, -1, 2**64) % 2**64
-# Frobenius coefficients: (9 + i) ** ((prime - 1) / 6) to the powers 0 to 5.
+# Entry k is the Fp2 element (9 + i) ** (k * (PRIME - 1) / 6): the factor that w**k gains when raised to PRIME.
 ROOT_POWERS = tuple(a * _RADIX % PRIME | (b * _RADIX % PRIME) << 256 for a, b in field.ROOT_POWERS)
 
 
 def multiply(a: u256, b: u256) -> u256:
     """Return a * b by CIOS (Koç, Acar, Kaliski, Analyzing and Comparing Montgomery Multiplication Algorithms, 1996)."""
+    # On the stored integers, this is a * b / 2**256 modulo PRIME. Each step adds `a` times one digit of `b` to `total`,
+    # and divides by 2**64. The high halves of `product` and `reduced` carry into the next digit.
     digits = [0] * 4
     total = [0] * 4
     for index in unrolled(4):
@@ -44,7 +50,7 @@ def multiply(a: u256, b: u256) -> u256:
             product = u128(digits[index + 1]) * digit + u128(total[index + 1]) + (product >> 64)
             reduced = factor * _PRIME_DIGITS[index + 1] + u128(u64(product)) + (reduced >> 64)
             total[index] = u64(reduced)
-        total[3] = u64(product >> 64) + u64(reduced >> 64)
+        total[3] = u64(product >> 64) + u64(reduced >> 64)  # cannot overflow: total < 2 * PRIME < 2**255
     return _reduce_once(u256(total[0]) | u256(total[1]) << 64 | u256(total[2]) << 128 | u256(total[3]) << 192)
 
 
@@ -68,7 +74,7 @@ def subtract(a: u256, b: u256) -> u256:
 
 @inline
 def to_montgomery(a: u256) -> u256:
-    """Convert a reduced number to Montgomery form."""
+    """Convert an ordinary number below PRIME to Montgomery form."""
     return multiply(a, _RADIX_SQUARED)
 
 
@@ -181,16 +187,17 @@ def multiply_by_w6(a: u512) -> u512:
 
 def multiply_fp12(to: u64, a: u64, b: u64) -> None:
     """Store a * b: the product of polynomials in w, reduced by w**6 = 9 + i."""
-    product = scratch(2 * FP12_BYTES)
+    product = scratch(2 * FP12_BYTES)  # the coefficients of w**0 to w**11
     fill(product, 0, 2 * FP12_BYTES)
     for a_degree in range(6):
         factor = load_fp2(a + FP2_BYTES * a_degree)
-        if factor == 0:
+        if factor == 0:  # so a sparse operand is cheaper as `a` than as `b`
             continue
         for b_degree in range(6):
             at = product + FP2_BYTES * (a_degree + b_degree)
             store_fp2(at, add_fp2(load_fp2(at), multiply_fp2(factor, load_fp2(b + FP2_BYTES * b_degree))))
     for index in range(6):
+        # Fold the upper half into the lower: w**(6 + index) = (9 + i) * w**index.
         wrapped = multiply_by_w6(load_fp2(product + FP12_BYTES + FP2_BYTES * index))
         store_fp2(to + FP2_BYTES * index, add_fp2(load_fp2(product + FP2_BYTES * index), wrapped))
 
@@ -231,7 +238,7 @@ def invert_fp12(to: u64, a: u64) -> None:
     frobenius(second, even, 2)
     frobenius(others, even, 4)
     multiply_fp12(others, second, others)
-    multiply_fp12(even, even, others)
+    multiply_fp12(even, even, others)  # `even` is now the norm: only its first coefficient is used
     inverse_norm = invert_fp2(load_fp2(even))
     multiply_fp12(to, conjugated, others)
     for degree in range(6):
@@ -241,6 +248,8 @@ def invert_fp12(to: u64, a: u64) -> None:
 
 def square_of_norm_one(to: u64, a: u64) -> None:
     """Square an element of the cyclotomic subgroup in half the time (Granger, Scott, PKC 2010).
+
+    `a` must satisfy a ** (PRIME**4 - PRIME**2 + 1) = 1, as a pairing's result does. This is not checked.
 
     The element is read as A + B * w + C * w**2, with A, B and C of the form u + v * w**3. `first` and `first_w3` are
     the u and v of A**2; `second` and `third` belong to B**2 and C**2 in the same way.

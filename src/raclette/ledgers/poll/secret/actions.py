@@ -1,9 +1,17 @@
 """Actions of secret elections, their RLP encoding as transaction data, and the checks that need no state.
 
-An organiser announces an election. Its *trustees* generate the key in a *ceremony*, voters cast encrypted ballots, and
-any `threshold` trustees decrypt the sum. Each voter and trustee gets a *link*, a URL that holds the secret of an
-account; on the chain, a link is that account's address. Every action begins with the election's `name`.
-spec/belenios.md lists the actions and has the rules SEC-n.
+The elections follow the voting system Belenios: ballots are added up while encrypted, and only the sum is decrypted.
+
+1. The organiser sends `Announce`, which names the *trustees*, and enrols the voters with `Invite`.
+2. The trustees generate a shared key in a *ceremony* of one or three rounds (`Contribute`).
+3. The voters `Cast` ballots until voting ends.
+4. Any `threshold` trustees `Decrypt` the sum, and a trustee or the organiser sends the result (`Publish`).
+
+All other actions are the organiser's. Each voter and trustee gets a *link*, a URL that holds the secret of an account;
+in this file, a link is that account's address. A voter's link is *unused* until it casts a ballot. In every action,
+`name` identifies the election. spec/belenios.md has the rules SEC-n.
+
+A new action goes at the end of `SecretAction` and of `_READERS`, and needs a case in `check_secret` and `secret_gas`.
 """
 
 from collections.abc import Callable, Sequence
@@ -53,7 +61,7 @@ class Announce(NamedTuple):
 
 
 class Invite(NamedTuple):
-    """Enrolment of voters: the accounts of their links, with weights."""
+    """Enrolment of voters: pairs of a link and a weight, which is how many times its ballot counts."""
 
     name: bytes
     voters: tuple[tuple[bytes, int], ...]
@@ -81,9 +89,9 @@ class Close(NamedTuple):
 
 
 class Contribute(NamedTuple):
-    """A trustee's message in the ceremony. `account` sends all of the trustee's actions after round 1.
+    """A trustee's message in the ceremony. The trustee's link sends round 1, and `account` all later actions.
 
-    `attempt`, `trustee` and `round` count from 1.
+    `attempt` (see `Restart`), `trustee` (a position in `trustees`) and `round` count from 1. `message` is JSON.
     """
 
     name: bytes
@@ -217,11 +225,14 @@ def record_of(make: Callable[..., Any] | None, *readers: Reader) -> Reader:
 
 
 _ADDRESS, _PROOF = _sized(ADDRESS_BYTES), _sized(PROOF_BYTES)
+# The question, its answers, the fewest and the most that a voter selects, and whether a blank vote is allowed.
 _QUESTION = record_of(Question, text, list_of(text, CIPHERTEXTS_MAX, "answers"), number, number, _flag)
 _TRUSTEES = list_of(record_of(None, text, _ADDRESS), TRUSTEES_MAX, "trustees")
+# A voter's response to one question: the ciphertexts, and three kinds of proof that they are a valid selection.
 _ANSWER = record_of(Answer, as_bytes, as_bytes, as_bytes, as_bytes)
+# The public credential, one response for each question, and the signature.
 _BALLOT = record_of(Ballot, _sized(POINT_BYTES), list_of(_ANSWER, QUESTIONS_MAX, "answers"), _PROOF)
-DECRYPTION = record_of(Decryption, as_bytes, as_bytes, as_bytes)
+DECRYPTION = record_of(Decryption, as_bytes, as_bytes, as_bytes)  # the factors, and two kinds of proof of them
 # One reader for each action, in the order of `KINDS`. The arguments after the class follow the order of its fields.
 _READERS = (
     record_of(
@@ -242,7 +253,7 @@ _READERS = (
 
 
 def read_secret(kind: int, items: list[Item]) -> SecretAction:
-    """Build the action with this number, without `check_secret`. Raises DecodeError."""
+    """Build an action from its fields, without `check_secret`. `kind` must be a valid number. Raises DecodeError."""
     action: SecretAction = _READERS[kind - FIRST_KIND](items)
     return action
 
@@ -274,7 +285,7 @@ def check_secret(action: SecretAction) -> SecretAction:
             _check_range("the end of voting", closes, 1, TIME_MAX)
         case Contribute():
             _check_range("the size of a trustee's message", len(action.message), 1, CONTRIBUTION_BYTES_MAX)
-        case Close() | Cast() | Decrypt() | Publish() | Cancel():
+        case Close() | Cast() | Decrypt() | Publish() | Cancel():  # no limits here beyond those of `_READERS`
             pass
         case _:
             assert_never(action)
@@ -337,7 +348,7 @@ def _check_trustees(threshold: int, trustees: Sequence[tuple[str, bytes]]) -> No
 
 
 def secret_gas(action: SecretAction) -> int:
-    """Return the gas of an action beyond the intrinsic gas (SEC-22)."""
+    """Return the gas of an action beyond what any transaction pays for itself and its data (SEC-22)."""
     match action:
         case Announce() | Restart():
             return GAS_PER_ELECTION + GAS_PER_VOTER * len(action.trustees)
