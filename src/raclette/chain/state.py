@@ -1,14 +1,22 @@
 """State of a block as an overlay on the last persisted state.
 
-The store holds one *flat* state, a plain key-value table: that of the *base* block. Every other state is a *layer* of
-the values that differ from the base. When the base moves, a layer on another branch must still give the same answers.
-It therefore *preserves* the values that the move overwrote, and reads them after its own changes.
+A node must read the state after each recent block, on any branch, but stores only one state. The others are kept in
+memory as differences from it. A read falls through three classes:
 
-A layer consists of *segments*, each a dictionary with the changes of consecutive blocks. A read checks them newest
-first. Segments merge like a binary counter, so 100 blocks cost at most seven look-ups.
+- `StateJournal` has the writes of the block being executed. Its `changes()` can then be passed to `StateLayer.child`.
+- `StateLayer` has the differences between the state after one block and the stored state.
+- `FlatState` reads the stored state, a plain key-value table. It is the state after the *base* block.
 
-The `candidates` methods search records by content (`state_index`). A *term* is an integer that an `Indexer` derives
-from a record, like a word in an inverted index.
+The base *moves* when the chain stores another block's state, and every layer must still give the same answers. Say k is
+1 in the base, block A sets it to 2, and A's sibling B leaves it alone. When the base moves to A, B's layer *preserves*
+the overwritten k = 1 (`preserve_base_values`), and A's descendants can forget k = 2 (`drop_persisted_segments`).
+
+A layer's changes are in *segments*, each a dictionary for consecutive blocks, which layers share and never modify.
+Segments merge like a binary counter: seven blocks give segments of 1, 2 and 4, so a read needs only three look-ups.
+
+The `candidates` methods search values (*records*) by content. A *term* is an integer that an `Indexer` derives from a
+record, like a word in an inverted index. The keys found may repeat or be outdated, so the caller must check each.
+`Indexes` builds an index at its first search, from the rows that the function in its last argument returns.
 """
 
 from collections.abc import Collection, Iterable, Iterator
@@ -112,7 +120,10 @@ class StateLayer:
     __slots__ = ("_base", "_maps", "_preserved", "_preserved_indexes", "_segments")
 
     def __init__(self, base: FlatState, segments: tuple[_Segment, ...] = (), preserved: Changes | None = None) -> None:
-        """Create a layer from `segments`, newest first; `preserved` holds the values of former bases."""
+        """Create a layer whose reads try `segments` (newest first), then `preserved`, then `base`.
+
+        `preserved` holds the values that moves of the base have overwritten. None and {} both mean that there are none.
+        """
         self._base = base
         self._segments = segments
         self._preserved = preserved
@@ -144,7 +155,7 @@ class StateLayer:
         yield from self._base.candidates(indexer, term)
 
     def child(self, number: int, changes: Changes) -> "StateLayer":
-        """Return the layer of the child block `number`, which made `changes`."""
+        """Return the layer of the child block `number`, which made `changes`. Do not modify those afterwards."""
         segments: list[_Segment] = [(number, 1, changes, Indexes()), *self._segments]
         # Merge the two newest segments while the newer one holds at least as many blocks (item 1 of a segment).
         while len(segments) > 1 and segments[0][1] >= segments[1][1]:
@@ -160,7 +171,10 @@ class StateLayer:
         return len(self._preserved or ())
 
     def preserve_base_values(self, overwritten: Changes, memo: MergeMemo) -> None:
-        """Keep the values that a move of the base has overwritten. Pass the same `memo` to all layers for one move."""
+        """Hide a move of the base from this layer. Pass the same `memo` to all layers for one move.
+
+        `overwritten` maps each key that the move wrote to its value before, or to None if it was absent.
+        """
         old = self._preserved
         # Values preserved earlier win: for their keys, the base already differed from what this layer was built on.
         if old and id(old) not in memo:
@@ -178,7 +192,8 @@ class StateLayer:
         if self._preserved:
             self.preserve_base_values(overwritten, memo)
             return
-        # Keep the segments whose newest block is above the base.
+        # Item 0 is the segment's newest block. A segment that straddles the base stays whole; its older values merely
+        # repeat what is now on disk.
         self._segments = tuple(segment for segment in self._segments if segment[0] > base_number)
         self._maps = self._list_maps()
 
@@ -201,9 +216,9 @@ class StateJournal:
 
     def __init__(self, parent: StateReader) -> None:
         self._parent = parent
-        self._read: Changes = {}
+        self._read: Changes = {}  # a cache of the parent's values, which `revert` leaves alone
         self._written: Changes = {}
-        # (key, what `_written` held before), oldest first.
+        # The undo log: (key, what `_written` held before) for each `set`, oldest first.
         self._journal: list[tuple[bytes, bytes | _Missing | None]] = []
         # The indexes cover the writes up to the checkpoint `_indexed_to`.
         self._indexes, self._indexed_to = Indexes(), 0
@@ -236,9 +251,11 @@ class StateJournal:
         self._written[key] = value or None
 
     def checkpoint(self) -> int:
+        """Return the position in the undo log, as a `mark` for `revert` or `changes_since`."""
         return len(self._journal)
 
     def revert(self, mark: int) -> None:
+        """Undo the writes since the checkpoint `mark`. Later checkpoints become invalid."""
         # If indexed writes are reverted, discard the indexes. The next search rebuilds them.
         if mark < self._indexed_to:
             self._indexes, self._indexed_to = Indexes(), 0
@@ -250,7 +267,7 @@ class StateJournal:
         del self._journal[mark:]
 
     def changes(self) -> Changes:
-        """Return the current values of the written keys, in order of first write."""
+        """Return the current values of the written keys, in order of first write. The result is not a copy."""
         return self._written
 
     def changes_since(self, mark: int) -> Changes:

@@ -1,14 +1,19 @@
 """Opening of a process's database for its genesis file, which is evaluated once and then cached there.
 
-A genesis may fund millions of accounts, so its state is built only at the first start. Its *rules*, the genesis without
-the accounts (`alloc`), are cached in a row with the file's digest; later starts read that row if the digest matches. A
-*tracker* (a directory server of peers) opens its database in the same way, but stores no blocks.
+The genesis file defines a chain: its initial accounts (`alloc`), and everything else, here called its *rules*. Block 0
+is computed from both, which is slow with millions of accounts. So `open_database` has two paths:
 
-By default, the hash of block 0 depends on the *spelling* of accounts: `100` and `"0x64"` give two chains. If only that
-spelling has changed in the file, an existing database continues its chain.
+- `_reopen`: if the file's digest matches the cached one, take the rules from the database without parsing the file.
+- `_open_from_file`: otherwise compute block 0, check that the database is empty or of this chain, and fill the cache.
 
-A validator's *voting record* is its stored votes. If that is marked as lost, the validator does not sign, since it
-could contradict itself.
+The second path handles two special cases:
+
+- By default, the hash of block 0 depends on the *spelling* of accounts: a balance of `100` and one of `"0x64"` give two
+  chains. If only that has changed in the file, an existing database continues its chain (`prefer_stored_block`).
+- An empty database where a node has run before means that its stored votes, the *voting record*, are lost. It is marked
+  (`_mark_if_empty`), and a validator then does not sign, since it could contradict those votes.
+
+A node passes `with_chain=True`. A *tracker* (a directory server of peers) stores no blocks, and passes False.
 """
 
 import gc
@@ -47,6 +52,7 @@ from raclette.store.times import format_time
 # A key in the table `meta`. Its value is the SHA-256 of the genesis file, followed by the rules in JSON.
 FILE_KEY = b"live/genesis-file"
 # A key in the table `meta`. Its value is the header of block 0, which a tracker's database has nowhere else.
+# The imported GENESIS_KEY is not part of this cache: `begin` writes it when it stores block 0 itself.
 FIRST_KEY = b"live/genesis-header"
 
 # From this size on, a genesis file has so many accounts that compiling the hash functions to machine code pays off.
@@ -56,14 +62,14 @@ LARGE_BYTES = MEBIBYTE
 AHEAD_SECONDS = 24 * 60 * 60
 # A genesis timestamp from here on (the year 2242) is taken for a mistake, such as milliseconds instead of seconds.
 TIMESTAMP_END = 1 << 33
-_SECONDS_IN_400_YEARS = 146_097 * 24 * 60 * 60
+_SECONDS_IN_400_YEARS = 146_097 * 24 * 60 * 60  # one full cycle of leap years
 
 _log = Logger("process")
 
 
 @dataclass(frozen=True, slots=True)
 class OpenDatabase:
-    """An open database and its chain. `genesis` comes without accounts: they are in the database."""
+    """An open database and its chain. `genesis` has only the rules, with no accounts. The caller closes `store`."""
 
     store: Store
     genesis: Genesis
@@ -84,7 +90,7 @@ def open_database(
     """
     data = _read(file)
     digest = sha256(data)
-    database = disk.database(data_dir)
+    database = disk.database(data_dir)  # the database's path; it need not exist yet
     opened = _reopen(database, digest, with_chain, options, disk)
     if opened is None:
         with _without_gc():
@@ -122,7 +128,7 @@ def _open_from_file(
         return root_of_nodes(trie_nodes)
 
     genesis, block, state = _validate(file, data, root_of)
-    # Only a new database is refused. RocksDB's file CURRENT marks an existing one.
+    # A chain that already runs with such a timestamp may continue. RocksDB's file CURRENT marks an existing one.
     if genesis.timestamp >= TIMESTAMP_END and not (database / "CURRENT").exists():
         raise ConfigError(
             f"genesis file {file}: timestamp is {genesis.timestamp}, {_as_date(genesis.timestamp)}; give seconds "
@@ -152,7 +158,8 @@ def _open_from_file(
 def _mark_if_empty(store: Store, database: Path, genesis_hash: bytes, protocol: str) -> None:
     """Before block 0 is stored, mark the database as new, or its voting record as lost if a node has run here.
 
-    "New" means that the key has not signed in this folder, although it may have on another machine.
+    "New" means that the key has not signed in this folder, although it may have on another machine. A new database
+    may sign. An existing mark of either kind is kept.
     """
     if store.get(Table.META, GENESIS_KEY) is None and not is_marked(store):
         # If the folder is part of a server's backup, its node has run elsewhere.
@@ -164,6 +171,8 @@ def _mark_if_empty(store: Store, database: Path, genesis_hash: bytes, protocol: 
             )
             _log.warning("database-missing", path=str(database), why=why)
         mark = mark_lost if is_lost else mark_new
+        # The random bytes identify this mark. After a loss, the node signs again once the validators have approved a
+        # fresh random code (see `lost_record`).
         mark(store, os.urandom(RANDOM_BYTES))
         store.sync()
 
@@ -179,8 +188,8 @@ def _validate(
     file: Path, data: bytes, root_of: Callable[[dict[bytes, bytes]], bytes]
 ) -> tuple[Genesis, Block, dict[bytes, bytes]]:
     """Return the genesis, block 0 and its state. Raises ConfigError with the file's name and all its mistakes."""
-    # `examine` and `attempt` add errors to `mistakes` instead of raising them. An invalid protocol or ledger (the
-    # chain's application) becomes "", and a failed attempt returns None.
+    # `examine` parses the file, and `attempt(f, *args)` calls f. Both add errors to `mistakes` instead of raising them.
+    # An invalid protocol or ledger (the chain's application) becomes "", and a failed attempt returns None.
     mistakes = ErrorCollector()
     with _errors_naming(file):
         genesis = Genesis.examine(data, mistakes)
@@ -193,6 +202,7 @@ def _validate(
 
 
 def _check_protocol(genesis: Genesis) -> None:
+    """Raise ConfigError if the consensus protocol does not accept the genesis file's parameters for it."""
     parse_parameters(find_protocol(genesis.protocol).parameters, genesis.protocol_parameters)
 
 
@@ -201,7 +211,10 @@ def _make_block(genesis: Genesis, root_of: Callable[[dict[bytes, bytes]], bytes]
 
 
 def _claim(store: Store, database: Path, rules: Genesis, block: Block) -> Block:
-    """Mark an empty database as this chain's, and return its block 0. Raises StoreRefused for another chain's."""
+    """Store the chain's identity in an empty database, or check the stored one. Raises StoreRefused if it differs.
+
+    Returns the block 0 to use: `block`, which was computed from the file, or the stored one of another spelling.
+    """
     stored = prefer_stored_block(store, rules, block)
     if stored.hash != block.hash:
         _log.warning(
@@ -245,7 +258,7 @@ def _without_gc() -> Iterator[None]:
 
 
 def _reopen(database: Path, digest: bytes, with_chain: bool, options: StoreOptions, disk: Disk) -> OpenDatabase | None:
-    """Open the database if it has cached a genesis file with this digest."""
+    """Open the database if it has cached a genesis file with this digest; otherwise leave it closed and return None."""
     if not (database / "CURRENT").exists():
         return None
     store = disk.open(database, options)
@@ -265,7 +278,7 @@ def _reopen(database: Path, digest: bytes, with_chain: bool, options: StoreOptio
 
 
 def read_genesis(path: Path) -> Genesis:
-    """Read a genesis file. Raises ConfigError, which names the file."""
+    """Parse a genesis file, without the further checks of `load_genesis`. Raises ConfigError, which names the file."""
     data = _read(path)
     with _errors_naming(path):
         return Genesis.from_json(data)

@@ -1,11 +1,16 @@
 """Extraction of BIP-39 recovery phrases from free-form text: numbered, in columns, labelled or comma-separated.
 
-`key_import.py` uses this on files that users import. The text is split into *passages*, runs of lines that may each
-hold one phrase, and these into *tokens*, which are words and numbers.
+A recovery phrase is 12 to 24 words from a fixed list, with a checksum, from which a wallet derives its accounts. Users
+save it in many layouts, and a misreading could silently import the wrong account: up to one wrong word order in 16
+passes the checksum. `phrases_in`, which `key_import.py` calls, therefore refuses to guess:
 
-Up to one wrong word order in 16 passes the checksum and gives another account. Numbers therefore decide the order if
-present. Unnumbered columns are read across and down, and rejected if both readings are valid. The 25 *backup words* of
-Raclette's browser wallet, of which the first is `FORMAT_1`, are read like a phrase.
+1. `_passages` splits the text into *passages*, runs of lines that may each hold one phrase.
+2. `_phrase_of` drops a passage's heading, and splits the rest into *tokens*, which are words and numbers.
+3. Numbers, if present, decide the order: "1 a 3 c" above "2 b 4 d" gives "a b c d". Unnumbered columns are read both
+   across and down, and exactly one phrase must pass the checksum.
+
+The 25 *backup words* of Raclette's browser wallet are read and returned like a phrase. They are the fixed word
+`FORMAT_1`, and 24 that encode a private key.
 """
 
 import re
@@ -27,17 +32,18 @@ _TOKEN = re.compile(r"\d+|[\u4e00-\u9fff]|[^\W\d_\u4e00-\u9fff]+")
 _LABEL = re.compile(r"^\W*[^\W\d_][\w .()-]{0,60}?(?<!\d)\s*[:=]")
 # The "Word" of "Word 1: legal", in several languages; some wallets write it before each number.
 _WORD_NUMBER = re.compile(r"\b(?:word|mot|wort|palabra|parola)\s*#?\s*(?=\d)", re.IGNORECASE)
-# A line with an address, key or hash is not part of a phrase.
+# A run of letters and digits too long for a word: an address, key or hash. Its line is not part of a phrase.
 _LONG_TOKEN = re.compile(r"[^\W_]{25,}")
-# An integer as a spreadsheet may write it: 1.0, 1,0 or 1E+00.
+# An integer as a spreadsheet may write it: 1.0, 1,0 (only before ";" or a tab) or 1E+00. Captures the 1.
 _SPREADSHEET_INTEGER = re.compile(r"(?<![\w.])(\d+)(?:\.0+|,0+(?=[;\t])|e\+00)(?!\w)")
 # Column separators. A single space only separates the words of a wrapped line.
 _COLUMN_SEPARATOR = re.compile(r"\s*[\t;,|]\s*|\s{2,}")
-# Settings that select another account of the same phrase: a path, an account number, an extra word.
+# The remaining patterns find settings that select another account of the same phrase.
+# A derivation path, such as m/44'/60'/0'/0/1. The apostrophe may also be typographic or an "h".
 _PATH = re.compile(r"(?<!\w)m((?:/\d+['’′h]?)+)", re.IGNORECASE)
 # The BIP-44 derivation path of the first Ethereum account, without and with the final address index.
 _FIRST_ACCOUNT_PATHS = ("/44'/60'/0'/0", "/44'/60'/0'/0/0")
-_NONZERO_INDEX = re.compile(r"index\W{1,4}0*[1-9]", re.IGNORECASE)
+_NONZERO_INDEX = re.compile(r"index\W{1,4}0*[1-9]", re.IGNORECASE)  # as in "Account index: 2"
 # A line such as "BIP39 passphrase: x" or "25th word = x". Captures the value, unless that is "none" or the like.
 _PASSPHRASE = re.compile(
     r"^\W*(?:(?:bip-?39|mnemonic|seed|recovery|extra|hidden|optional)[ _-]?)*(?:pass[ _-]?phrase|(?:13|25)th word)"
@@ -65,7 +71,8 @@ def check_first_account(text: str) -> None:
 def phrases_in(text: str) -> list[str]:
     """Return the distinct recovery phrases in the text.
 
-    Raises Misuse if there are candidates and all are invalid. The message never quotes the secret words.
+    Each is in lower case, with single spaces. The list is empty if no passage has `WORDS_MIN` words. If some have but
+    none is valid, the last one's Misuse is raised. The message never quotes the secret words.
     """
     phrases: list[str] = []
     errors: list[Misuse] = []
@@ -80,7 +87,11 @@ def phrases_in(text: str) -> list[str]:
 
 
 def _passages(text: str) -> list[list[str]]:
-    """Split the text at labels and keys; return the passages with enough words for a phrase."""
+    """Return the passages with enough words for a phrase, in lower case and without labels.
+
+    A label or a line with a `_LONG_TOKEN` ends a passage; a blank line does not.
+    """
+    # "word" is itself in the BIP-39 list, so it is removed only if it precedes many numbers.
     if len(_WORD_NUMBER.findall(text)) >= WORDS_MIN:
         text = _WORD_NUMBER.sub("", text)
     passages: list[list[str]] = [[]]
@@ -98,6 +109,7 @@ def _passages(text: str) -> list[list[str]]:
 
 def _tokens(lines: Sequence[str]) -> list[str]:
     """Return the words and numbers in order."""
+    # NFC joins letters with their accents, at which `_TOKEN` would otherwise split a word.
     return _TOKEN.findall(normalize("NFC", "\n".join(lines)))
 
 
@@ -130,7 +142,7 @@ def _phrase_of(lines: list[str]) -> str:
 
 
 def _without_heading(lines: list[str]) -> list[str]:
-    """Drop leading lines that have mostly unknown words, or that are the only unnumbered ones."""
+    """Drop the lines above the phrase, such as a title or a table's column names."""
     # Skip to the first numbered line, provided that all later lines are numbered and hold enough words.
     numbered = [any(token.isdecimal() for token in _tokens([line])) for line in lines]
     start = numbered.index(True) if any(numbered) else 0
@@ -183,18 +195,18 @@ def _word_lists() -> dict[str, tuple[str, ...]]:
 
 
 def _is_valid(words: Sequence[str]) -> bool:
-    """Return whether the phrase is valid in any language; some words belong to two."""
+    """Return whether the words and checksum are valid. Every language is tried, since some words belong to two."""
     eth_account()  # as in `_word_lists`
     from eth_account.hdaccount.mnemonic import Language, Mnemonic
 
     if len(words) == BACKUP_LENGTH:
         return key_of_words(words) is not None
-    phrase = normalize("NFKD", " ".join(words))
+    phrase = normalize("NFKD", " ".join(words))  # the Unicode form of BIP-39's word lists
     return any(Mnemonic(Language(name)).is_mnemonic_valid(phrase) for name in _word_lists())
 
 
 def _unknown_word_indexes(words: Sequence[str]) -> list[int]:
-    """Return the indexes of the words that the most likely language lacks."""
+    """Return the indexes of the words that are unknown in the language that knows most of them."""
     normalised = [normalize("NFKD", word) for word in words]
     by_language = [[index for index, word in enumerate(normalised) if word not in known] for known in _word_sets()]
     return min(by_language, key=len)

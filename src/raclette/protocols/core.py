@@ -4,9 +4,12 @@
 validators are a fixed list. Engines do not import each other. Votes, timers, certificates and the event loop are
 deliberately not shared, so that each protocol can be read in its own folder.
 
-An *engine* is a protocol's state machine. It answers each event with *effects*, such as `Persist` and `Fetch`, which
-the node carries out in order. *Records* are the keys and values that it persists. An *enclosing* engine may run it
-(`engine.nesting`), for example for one *term*, the period of one validator set. A *seat* is a unit of voting weight.
+An *engine* is a protocol's state machine, and does no I/O. For each event it sets `now`, lets its parts queue *effects*
+on their shared core, and returns `take_effects()`, which the node carries out in order. To vote, for example, a part
+calls `persist` and then `broadcast`, so that the vote is on disk before anyone sees it.
+
+*Records* are the keys and values that an engine persists, and gets back after a restart. An *enclosing* engine may run
+this one inside itself (`engine.nesting`), for example to start a new instance for each validator set.
 """
 
 from collections.abc import Callable, Container
@@ -30,7 +33,7 @@ class EngineCore:
     """Base state of an engine. `now` is the current event's time in ns; effects accumulate until `take_effects`."""
 
     def __init__(self, setup: EngineSetup) -> None:
-        self.chain = setup.chain
+        self.chain = setup.chain  # reads, builds and checks blocks; its head and finality change through effects
         self.signer = setup.signer
         self.now = 0
         self._effects: list[Effect] = []
@@ -60,17 +63,21 @@ class EngineCore:
 
 
 class FinalisingCore(EngineCore):
-    """Core that tracks the last final block (`final`) and stores the bodies of unfinalised blocks."""
+    """Core that tracks the last final block, fetches missing blocks, and stores unfinalised ones (*bodies*).
+
+    The protocol's own code must advance `final`, and remove a block from `wanted` once it has arrived.
+    """
 
     def __init__(self, setup: EngineSetup) -> None:
         super().__init__(setup)
         # The account that is paid for the blocks that this node proposes.
         self.beneficiary = setup.beneficiary
+        # The last header that this engine knows to be final. The chain follows when the effects are carried out.
         self.final = setup.chain.finalized
         # Open block requests, oldest first: block hash -> the peer that was asked last.
         self.wanted: dict[bytes, bytes] = {}
         # Block hash -> a round; the request is dropped once that round is final (`want_until`). A request without an
-        # entry does not expire.
+        # entry does not expire. An entry may outlive its request, so only `wanted` says which are open.
         self._wanted_until: dict[bytes, int] = {}
         # hash -> position (height or round) of each unfinalised block whose body is in the records.
         self.bodies: dict[bytes, int] = {}
@@ -92,7 +99,7 @@ class FinalisingCore(EngineCore):
         self._effects.append(Persist(key, value))
 
     def forget(self, key: bytes) -> None:
-        """Delete a record with the next `persist`."""
+        """Delete a record with the next `persist`. After a crash before that, the engine sees the record again."""
         self._forgotten.append(key)
 
     def persist_body(self, block: Block, place: int) -> None:
@@ -111,14 +118,15 @@ class FinalisingCore(EngineCore):
             self.forget(BODY + block_hash)
 
     def forget_bodies(self, last: int) -> None:
-        """Delete the stored bodies up to position `last`."""
+        """Delete the stored bodies whose `place` (see `persist_body`) is at most `last`."""
         for block_hash in [stored for stored, position in self.bodies.items() if position <= last]:
             self.forget_body(block_hash)
 
     def want(self, block_hash: bytes, peer: bytes) -> None:
         """Request a block from `peer` unless it is already requested; either way, the request no longer expires.
 
-        At `WANTED_MAX` open requests, the oldest is dropped. Retries go to other peers (`ask_again`).
+        At `WANTED_MAX` open requests, the oldest is dropped. No request is opened if `peer` is this node. Nothing is
+        retried unless the engine does so, as with `CommitteeCore.ask_again`.
         """
         self._wanted_until.pop(block_hash, None)
         if block_hash in self.wanted or peer == self.node_id:
@@ -136,7 +144,8 @@ class FinalisingCore(EngineCore):
         """
         # Work on a copy without the closed requests, since `want` below removes this block's expiry.
         expiries = {block: expiry_round for block, expiry_round in self._wanted_until.items() if block in self.wanted}
-        # If `want` opened the request, its caller needs the block whatever the round, so no expiry is added.
+        # A new request gets this expiry, and an expiring one the later of the two. An open request without an expiry
+        # gets none, since its block is needed whatever the round.
         if block_hash in expiries or block_hash not in self.wanted:
             expiries[block_hash] = max(round, expiries.get(block_hash, 0))
         self.want(block_hash, peer)
@@ -159,7 +168,8 @@ class CommitteeCore(FinalisingCore):
 
     A *replica* is a member of the committee, and its number is its index in `committee.ids`, the list of node ids. `me`
     is this replica's number, or None on an observer, which does not vote and only imports blocks that a quorum has
-    signed. `start` is the number of the engine's first block; only later blocks are voted on.
+    signed. A member is an observer too if `setup.active` is False. `start` is the number of the block on which this
+    committee builds: the genesis, or the block that an enclosing engine presents as `chain.genesis`.
     """
 
     def __init__(self, setup: EngineSetup, committee: Committee) -> None:
@@ -188,11 +198,11 @@ class CommitteeCore(FinalisingCore):
             return False
 
     def accuse(self, sender: int, reason: str, evidence: bytes = b"") -> None:
-        """Report misbehaviour of the replica with number `sender`."""
+        """Report misbehaviour of the replica with number `sender`. `evidence` is an encoded proof, or empty."""
         self.emit(Accuse(self.committee.ids[sender], reason, evidence))
 
     def next_asked(self) -> int:
-        """Return the next other replica to query, in round-robin order."""
+        """Advance the round robin and return the number of the replica to ask: never this one, unless it is alone."""
         ids = self.committee.ids
         self._asked += 1
         if ids[self._asked % len(ids)] == self.node_id:
@@ -208,7 +218,7 @@ class CommitteeCore(FinalisingCore):
     def overtaken_by(self) -> Header | None:
         """Return the chain's last final block if the enclosing engine finalised it without this one, else None.
 
-        The caller must then continue from that block. It normally lies above `self.final`. If more seats are Byzantine
+        The caller must then continue from that block. It normally lies above `self.final`. With more Byzantine voters
         than the protocol tolerates, it may be on another branch, and the chain has then dropped `self.final`.
         """
         final = self.chain.finalized
@@ -234,7 +244,8 @@ class CommitteeCore(FinalisingCore):
         """Store all unfinalised blocks up to `top`, including fetched ones. `place` gives a block's height or round.
 
         Call this before voting for `top`. A vote also supports the block's ancestors, so if all replicas crash, any
-        single voter must be able to supply the whole branch from its disk.
+        single voter must be able to supply the whole branch from its disk. Nothing is stored if no known path leads
+        from `final` to `top`, and blocks whose bodies the chain lacks are skipped.
         """
         for ancestor in self.path_from_final(top) or ():
             block = None if ancestor.hash in self.bodies else self.chain.block(ancestor.hash)

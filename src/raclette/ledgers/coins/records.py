@@ -1,23 +1,30 @@
 """State records of the ledger `coins` (unspent outputs, owner index) and their working copies during a block.
 
-An *outpoint* identifies an output by transaction hash and index; a `Coin` is an output with its outpoint. An output's
-*owner* is the address derived from its locking script. Numbers in parentheses are lengths in bytes.
+As in Bitcoin, money is a set of unspent transaction outputs (UTXOs). Validation looks up single outputs, while wallets
+need all those of one owner, so the state holds both the outputs and an index by owner. The `read_` functions answer
+queries. `Unspent` collects a block's changes and keeps the index in step with the outputs.
+
+An *outpoint* identifies an output by transaction hash and position; a `Coin` is an output with its outpoint. An
+output's *owner* is the address derived from its locking script (`lock`), the condition for spending it. Below, `|`
+concatenates the parts of a key, and numbers in parentheses are lengths in bytes. An output's record is
 
     0x05 | outpoint (36)                        -> RLP [amount, locking script]
 
 The owner index gives an owner's balance in one read and lists its outputs. With the genesis parameter `indexBySize` the
-index is
+index is (`_SizeIndex`)
 
     0x06 | owner (20)                           -> RLP [sum, [[size, number of outputs], ...]], smallest size first
     0x07 | owner (20) | size (1) | outpoint     -> 0x01
 
-where an output's size is the bit length of its amount. A payment then writes a few short records however many outputs
-an owner has, and the largest are found without reading the small ones. Without that parameter it is
+where an output's *size* is the bit length of its amount: outputs of 5, 6 and 9 give [20, [[3, 2], [4, 1]]]. A payment
+then writes a few short records however many outputs an owner has, and the largest are found without reading the small
+ones. Without that parameter the index is (`_PageIndex`)
 
     0x06 | owner (20)                           -> RLP [sum, bitmap of the non-empty pages]
     0x07 | owner (20) | page (1)                -> outpoints whose hash begins with that byte, sorted
 
-All records depend only on the set of unspent outputs, not on their order of creation.
+All records depend only on the set of unspent outputs, not on their order of creation. An owner without outputs has
+no records. The records are part of the consensus state, so each chain must keep its format.
 """
 
 from collections.abc import Iterable, Iterator
@@ -36,7 +43,7 @@ _OWNER_PREFIX = b"\x06"
 _INDEX_PREFIX = b"\x07"
 _OUTPUT_KEY_BYTES = 1 + OUTPOINT_BYTES
 # An owner with up to this many outputs is listed in one scan of the index. More outputs are read in 256 batches, one
-# for each first byte of an outpoint.
+# for each first byte of an outpoint, so that a caller who stops early does not pay for loading and sorting them all.
 LISTED_AT_ONCE_MAX = 20_000
 
 
@@ -74,7 +81,7 @@ def read_total(owner: bytes, state: StateReader) -> int:
 
 
 def read_coins(owner: bytes, state: StateReader, after: bytes = b"") -> Iterator[Coin]:
-    """Iterate over an owner's unspent outputs by outpoint, starting after `after`."""
+    """Iterate over an owner's unspent outputs in order of outpoint, after the outpoint `after` if given."""
     return _load_coins(_load_index(owner, state).outpoints(after), state)
 
 
@@ -83,6 +90,7 @@ def read_largest(owner: bytes, state: StateReader, count: int, least: int = 1) -
     largest: list[Coin] = []
     for outpoints in _load_index(owner, state).groups_largest_first(least):
         coins = (coin for coin in _load_coins(outpoints, state) if coin.output.amount >= least)
+        # Later groups have only smaller amounts, so this group's largest coins fill the remaining places first.
         largest += nsmallest(count - len(largest), coins, key=lambda coin: (-coin.output.amount, coin.outpoint))
         if len(largest) == count:
             break
@@ -100,7 +108,8 @@ def _load_coins(outpoints: Iterable[bytes], state: StateReader) -> Iterator[Coin
 class _OwnerIndex(Protocol):
     """Working copy of one owner's index. `total` is the sum of the owner's unspent outputs.
 
-    A copy serves either for listing or for changing: a listing need not show the changes that are not yet written.
+    Queries use only the two listing methods, and `Unspent` only `change` and `write`. Do not mix the two uses on one
+    copy: a listing need not show the changes that are not yet written.
     """
 
     total: int
@@ -127,10 +136,10 @@ def _load_index(owner: bytes, state: StateReader, *, by_size: bool = False) -> _
     record = state.get(_OWNER_PREFIX + owner)
     # The second field shows the format: a list of counts with `indexBySize`, else a bitmap. b"" is RLP's 0.
     empty_record: list[Item] = [b"", [] if by_size else b""]
-    total, index = empty_record if record is None else rlp.decode_list(record, 2)
-    if isinstance(index, list):
-        return _SizeIndex(owner, state, bytes_to_int(total), index)
-    return _PageIndex(owner, state, bytes_to_int(total), bytes_to_int(index))
+    total, counts_or_bitmap = empty_record if record is None else rlp.decode_list(record, 2)
+    if isinstance(counts_or_bitmap, list):
+        return _SizeIndex(owner, state, bytes_to_int(total), counts_or_bitmap)
+    return _PageIndex(owner, state, bytes_to_int(total), bytes_to_int(counts_or_bitmap))
 
 
 class _SizeIndex:
@@ -141,7 +150,7 @@ class _SizeIndex:
         self._owner = owner
         self._state = state
         self._counts_by_size = {bytes_to_int(size): bytes_to_int(count) for size, count in map(as_list, index)}
-        # Keys of added (true) and removed outputs.
+        # State key of a 0x07 record -> True if `write` must create it, False if it must delete it.
         self._changes: dict[bytes, bool] = {}
 
     def outpoints(self, after: bytes) -> Iterator[bytes]:
@@ -153,6 +162,7 @@ class _SizeIndex:
 
     def _outpoints_with_prefix(self, prefix: bytes, after: bytes) -> list[bytes]:
         """Return the outpoints that begin with `prefix` and follow `after`, in order."""
+        # In a key the size precedes the outpoint, so a prefix takes one scan for each size.
         if prefix:
             keys = [key for size in self._counts_by_size for key in self._state.keys(self._key(size, prefix))]
         else:
@@ -181,6 +191,7 @@ class _SizeIndex:
         )
 
     def _key(self, size: int, outpoint: bytes) -> bytes:
+        """Return the key of an output's 0x07 record; for a partial or empty `outpoint`, a prefix of such keys."""
         return _INDEX_PREFIX + self._owner + bytes((size,)) + outpoint
 
 
@@ -223,6 +234,7 @@ class _PageIndex:
         return _INDEX_PREFIX + self._owner + bytes((number,))
 
     def _page(self, number: int) -> set[bytes]:
+        """Return the page's outpoints, loaded at first use. `write` stores any changes made to this set."""
         page = self._pages.get(number)
         if page is None:
             record = self._state.get(self._page_key(number)) if self._page_bitmap >> number & 1 else None
@@ -261,7 +273,7 @@ class Unspent:
         self._index_of(coin.output).change(coin.outpoint, -coin.output.amount)
 
     def add(self, coin: Coin) -> None:
-        """Add a coin, which must be new."""
+        """Add a coin, which must be new and have a positive amount."""
         self._outputs[coin.outpoint] = coin.output
         self._index_of(coin.output).change(coin.outpoint, coin.output.amount)
 

@@ -1,15 +1,25 @@
 """Actions of the `poll` ledger, encoded as the data of an Ethereum transaction to `POLL_ADDRESS`.
 
-RLP [1, name, question, [choice, ...], opens, closes, reveals, [voter, ...]]    open an election
+The ledger runs elections and has no money. A client builds an action and calls `sign_action`; a node reads it with
+`decode_action`, which checks only its form, not whether the sender may do it now. The first item gives the type:
+
+RLP [1, name, question, [choice, ...], opens, closes, reveals, [voter, ...]]    create an election (`Open`)
 RLP [2, name, [voter, ...]]                                                     enrol more voters
 RLP [3, name, choice]                                                           vote (the choice's number, from 0)
 RLP [4, name, commitment]                                                       vote in a sealed election
 RLP [5, name, choice, salt]                                                     reveal that vote
-RLP [6, name, question, [choice, ...], opens, closes, reveals, [voter, ...]]    open a timed election (`rules` 3)
+RLP [6, name, question, [choice, ...], opens, closes, reveals, [voter, ...]]    create a timed one (also `Open`)
 
-`name` is the election's name. A *sealed* election uses commit and reveal, while an *open* one has public votes. Voting
-lasts from `opens` to `closes`, and revealing until `reveals`. These are block heights, or times in a *timed* election,
-which needs version 3 of the genesis parameter `rules`. The numbers from 16 on are in `secret.actions`.
+`name` is the election's name, and a voter is an account's address. Voting lasts from `opens` to `closes`. There are
+three ways to vote:
+
+- In public, if `reveals` is 0: the voter sends `Vote`.
+- *Sealed*, otherwise: the voter sends a hash (`Commit`), and then the choice (`Reveal`) between `closes` and `reveals`.
+- *Secret*, with ballots that stay encrypted. Such elections have their own actions (`SecretAction`), numbered from
+  `FIRST_KIND` (16) in the order of the imported `KINDS`. This module passes them on to `secret.actions`.
+
+`opens`, `closes` and `reveals` are block heights, or seconds since 1970 in a *timed* election. That needs version 3 of
+the ledger's rules, which the genesis parameter `rules` selects.
 """
 
 from collections.abc import Sequence
@@ -45,28 +55,28 @@ POLL_ADDRESS = bytes(16) + b"poll"
 
 
 class Open(NamedTuple):
-    """A new election, whose organiser is the sender."""
+    """Creation of a public or sealed election with its first voters. The organiser is the sender, and not encoded."""
 
     election: Election
     voters: tuple[bytes, ...]
 
 
 class Enrol(NamedTuple):
-    """Enrolment of more voters."""
+    """Enrolment of more voters by the organiser."""
 
     name: bytes
     voters: tuple[bytes, ...]
 
 
 class Vote(NamedTuple):
-    """A ballot of an open election."""
+    """A public ballot. `choice` is an index into the election's choices."""
 
     name: bytes
     choice: int
 
 
 class Commit(NamedTuple):
-    """A ballot of a sealed election."""
+    """A sealed ballot. `commitment` is the hash of chain id, election, voter, choice and a random salt."""
 
     name: bytes
     commitment: bytes
@@ -81,7 +91,8 @@ class Reveal(NamedTuple):
 
 
 Action: TypeAlias = Open | Enrol | Vote | Commit | Reveal
-# The class and the number of fields of actions 1 to 6. The second `Open` is that of a timed election.
+# At index n - 1, both tables describe action n: its class, and how many fields follow its number. The numbers are in
+# signed transactions, so only append. `_KINDS.index` finds the first `Open`; the second is action `_OPEN_TIMED`.
 _KINDS: tuple[type[Action], ...] = (Open, Enrol, Vote, Commit, Reveal, Open)
 _FIELD_COUNTS = (7, 2, 2, 2, 3, 7)
 _OPEN_TIMED = 6
@@ -114,7 +125,7 @@ def decode_action(data: bytes, sender: bytes) -> Action | SecretAction:
     try:
         # An empty list is read as action 0, which is refused below.
         kind, *fields = rlp.decode_list(data) or [b""]
-        number = bytes_to_int(kind, size_max=1)
+        number = bytes_to_int(kind, size_max=1)  # `size_max` counts bytes
         if FIRST_KIND <= number < FIRST_KIND + len(KINDS):  # an action of an election with encrypted ballots
             return check_secret(read_secret(number, fields))
         if not 1 <= number <= len(_KINDS) or len(fields) != _FIELD_COUNTS[number - 1]:
@@ -133,7 +144,8 @@ def _read_action(number: int, fields: list[Item], sender: bytes) -> Action:
         opens, closes, reveals = (bytes_to_int(field, size_max=8) for field in fields[3:6])
         choices = tuple(as_bytes(choice) for choice in as_list(fields[2]))
         election = Election(name, as_bytes(fields[1]), choices, opens, closes, reveals, sender, number == _OPEN_TIMED)
-        # Whether look-alike choices are refused depends on the chain's `rules`, so `Poll.read` checks that.
+        # Choices that look the same on screen are refused only from `rules` 2 on. The chain's version is not known
+        # here, so the ledger checks that afterwards (`Poll.read`).
         return Open(check_election(election, allows_lookalikes=True), _read_voters(fields[6]))
     if kind is Enrol:
         return Enrol(name, _read_voters(fields[1]))
@@ -157,7 +169,10 @@ def _read_voters(item: Item) -> tuple[bytes, ...]:
 
 
 def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
-    """Return the gas that such a transaction uses. Raises Refused if it holds no valid action."""
+    """Return the gas that a transaction uses: Ethereum's base cost for its bytes, plus the cost of its action.
+
+    Raises Refused for a malformed action, or for any recipient but the three below; None is a contract creation.
+    """
     gas = intrinsic_gas(data, access_list)
     if to == ROLL_ADDRESS:  # a change of the validator registry
         return gas + GAS_PER_ENTRY
@@ -180,7 +195,7 @@ def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
 
 
 def sign_action(key: AccountKey, *, chain_id: int, nonce: int, action: Action | SecretAction) -> bytes:
-    """Sign a transaction with `action`. It costs no money."""
+    """Return the encoded, signed transaction for `action`. Its gas is free. Raises Refused for a malformed action."""
     data = encode_action(action)
     gas = gas_for(POLL_ADDRESS, data)
     return sign_transaction(key, chain_id=chain_id, nonce=nonce, to=POLL_ADDRESS, data=data, gas=gas)

@@ -4,9 +4,13 @@ A *joining peer* is a new machine that knows only this process's address. It req
 the chain, or a snapshot of a recent state (spec/network.md). Files are read from disk part by part, so their size costs
 no memory. All joining peers share one rate limit.
 
-The first part of the genesis file also names validators, configured peers and the *tracker* (the peer discovery
+Each request names an offset and a byte count, so `Bootstrap` keeps no state per peer. It does no network I/O either:
+it returns an encoded part and a delay, after which the transport sends it. It refuses by raising `PeerFault`, even if
+the peer has done nothing wrong. The joining peer reads the answers with the `decode_` functions.
+
+The first part of the genesis file also tells the peer whom to contact next, including the *tracker* (the peer discovery
 server). It carries the chain's *resets* too: replacements of the validator set by the operators, without a vote, which
-the receiver cannot verify.
+the receiver cannot verify. A *link* is an established connection, and its `hello` the peer's handshake message.
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -48,7 +52,7 @@ class GenesisPart(NamedTuple):
     size: int
     offset: int
     data: bytes
-    peers: tuple[PeerAddress, ...] = ()
+    peers: tuple[PeerAddress, ...] = ()  # validators and the sender's configured peers
     tracker: PeerAddress | None = None
     resets: tuple[bytes, ...] = ()
     # The numbers of the first and the last block that the sender offers; both 0 if unknown.
@@ -59,7 +63,10 @@ class GenesisPart(NamedTuple):
 
 
 class SnapshotPart(NamedTuple):
-    """A part of the snapshot `id` of `size` bytes; all empty while the snapshot is being written."""
+    """A part of a snapshot that has `size` bytes in all and a 32-byte `id`.
+
+    `SnapshotPart()` means that the snapshot is still being written, so the peer should ask again.
+    """
 
     id: bytes = b""
     size: int = 0
@@ -75,7 +82,10 @@ class Snapshots(Protocol):
         """The numbers of the first and the last block that the node offers."""
 
     def part(self, now: float, wanted: bytes, offset: int, count: int) -> SnapshotPart:
-        """Return a part of the `wanted` snapshot, or else the start of the newest. Raises PeerFault."""
+        """Return up to `count` bytes from `offset` on, of the snapshot whose id is `wanted`. Raises PeerFault.
+
+        If there is no such snapshot, return the start of the newest one.
+        """
 
 
 class Links(Protocol):
@@ -83,7 +93,7 @@ class Links(Protocol):
 
     @property
     def wanted(self) -> Iterable[PeerAddress]:
-        """Peers that are dialled."""
+        """The peers that this process dials, whether or not their links are up."""
 
     def links(self) -> Iterable[LinkStatus]:
         """Return the links that are up."""
@@ -92,10 +102,12 @@ class Links(Protocol):
 class Bootstrap:
     """The rate-limited server of joining peers' requests. Times are seconds of the event loop's clock.
 
-    `file` is the genesis file, and `validators` returns the current validators' node ids. `configured` are the peers
-    from the settings, and `tracker` is "id@host:port" or empty. `resets` are already encoded. On a tracker, `snapshots`
-    is None and `nodes` returns the addresses of the registered peers that are present; by default it returns none.
-    `was_validator` says whether a node id is that of a former validator.
+    - `file` is the genesis file of `chain`.
+    - `validators()` returns the current validators' node ids; `was_validator(id)` recognises former ones.
+    - `configured` are the peers from the settings, and `tracker` is "id@host:port" or empty.
+    - `resets` are already encoded, and are passed on unread.
+    - `snapshots` is None if this process offers none, as on a tracker.
+    - `nodes()` returns, on a tracker, the registered peers that are present. The default, `tuple`, returns none.
     """
 
     def __init__(
@@ -123,6 +135,7 @@ class Bootstrap:
         self._configured = tuple(configured)
         self._tracker = parse_peer(tracker) if tracker else None
         # When all parts promised so far will have been sent at the permitted rate, by the event loop's clock.
+        # The next part waits until then. At 4 MiB/s, for example, each part of 256 KiB adds 1/16 s.
         self._busy_until = 0.0
 
     def answer(self, now: float, offset: int, count: int) -> tuple[float, bytes]:
@@ -139,7 +152,7 @@ class Bootstrap:
         except OSError as error:
             raise PeerFault("no-genesis", "the genesis file cannot be read") from error
         self._charge(now + wait, data)
-        if offset:
+        if offset:  # only the first part carries addresses, resets and the range of blocks
             return wait, encode_part(GenesisPart(self._chain, size, offset, data))
         first, final = (0, 0) if self._snapshots is None else self._snapshots.blocks
         present = self._nodes()
@@ -149,7 +162,7 @@ class Bootstrap:
         )
 
     def answer_snapshot(self, now: float, wanted: bytes, offset: int, count: int) -> tuple[float, bytes]:
-        """Return the seconds to wait before sending, and the encoded part of a snapshot. Raises PeerFault."""
+        """Like `answer`, but for the snapshot with the id `wanted`. The same rate limit and part size apply."""
         if self._snapshots is None:
             raise PeerFault(NO_SNAPSHOT, "it makes no snapshots")
         wait = self._rate_delay(now)
@@ -180,7 +193,8 @@ class Bootstrap:
             for peer in self._configured
             if peer.node_id in validators_or_linked or not self._was_validator(peer.node_id)
         }
-        # A linked peer declares its address in its `hello`. An address that we dial ourselves takes precedence.
+        # Add the validators. The first address found wins: the configured one, the one that we dial, and last the one
+        # that the peer has declared, whose host may be empty.
         declared = (PeerAddress(link.hello.node_id, link.hello.host, link.hello.port) for link in self._links.links())
         for peer in (*self._links.wanted, *declared):
             if peer.node_id in validators and peer.host:
@@ -190,7 +204,7 @@ class Bootstrap:
 
 
 def encode_part(part: GenesisPart) -> bytes:
-    """Encode the payload of a frame with GENESIS_TAG."""
+    """Encode a genesis part as protobuf. The transport adds the framing."""
     return wire.GenesisPart(
         chain_id=part.chain.chain_id,
         genesis_hash=part.chain.genesis_hash,
@@ -207,7 +221,7 @@ def encode_part(part: GenesisPart) -> bytes:
 
 
 def decode_part(payload: bytes) -> GenesisPart:
-    """Decode a genesis part. Raises DecodeError."""
+    """Decode a genesis part, ignoring excess `nodes`. Raises DecodeError. The file's content is not checked here."""
     message = wire.GenesisPart()
     try:
         message.ParseFromString(payload)
@@ -224,7 +238,7 @@ def decode_part(payload: bytes) -> GenesisPart:
 
 
 def encode_snapshot_part(part: SnapshotPart) -> bytes:
-    """Encode the payload of a frame with SNAPSHOT_TAG."""
+    """Encode a snapshot's part as protobuf. The transport adds the framing."""
     return wire.SnapshotPart(id=part.id, size=part.size, offset=part.offset, data=part.data).SerializeToString()
 
 
@@ -235,6 +249,6 @@ def decode_snapshot_part(payload: bytes) -> SnapshotPart:
         message.ParseFromString(payload)
     except ProtobufError as error:
         raise DecodeError("bad-part", str(error)) from error
-    if message.size and len(message.id) != HASH_BYTES:
+    if message.size and len(message.id) != HASH_BYTES:  # a snapshot that is not ready has size 0 and no id
         raise DecodeError("bad-part", f"an id of {len(message.id)} bytes")
     return SnapshotPart(message.id, message.size, message.offset, message.data)

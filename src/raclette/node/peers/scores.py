@@ -1,7 +1,12 @@
 """Peer scores: the penalty for each fault, recovery over time, and bans.
 
-A score starts at 0, falls with faults and recovers one point every `recovery` ns. Scores and bans are stored in the
-PEERS table and survive a restart. A fault that signed evidence proves always causes a ban.
+A node must shut out abusive peers without losing honest ones over an occasional error. So each fault adds penalty
+*points*, which drain away with time. A peer's *score* is minus its points. With the default limits, two wrong block
+bodies within a minute bring it to -100: the peer is banned for five minutes, and its score returns to 0. A second such
+ban lasts ten minutes. Scores and bans are stored in the PEERS table and survive a restart.
+
+This module only keeps the accounts; `peer_penalties.py` reports faults and disconnects. A peer is named by its 32-byte
+node id, a fault by a string, its *reason*, and all times are in ns.
 
 Latency and reorganisations are not penalised: our own load, suspension or clock can make honest peers look late, and a
 slow node would ban them all. The download of blocks only pauses its requests to such a peer.
@@ -64,12 +69,13 @@ PENALTIES: Mapping[str, int] = MappingProxyType(
     }
 )
 DEFAULT_POINTS = 25
-# Faults of at least this many points are proven misbehaviour.
+# A fault of this many points counts as proof, and bans even a `needed` peer. Keep it at least `-ScoreLimits.ban_at`.
 PROOF_POINTS = 100
-# A ban for these reasons always has the initial duration.
+# The "suspicious" group of PENALTIES; keep the two in step. If such a fault starts a ban, that lasts only `ban_first`
+# and does not lengthen later ones.
 SUSPICIONS = frozenset({"flood", "unasked-answer", "worthless-transactions"})
 
-KEY_PREFIX = b"conduct/"
+KEY_PREFIX = b"conduct/"  # followed by the peer's id; the value is a `_Record`
 # The key prefix of older releases, which also banned slow peers. Their rows give no reason, so loading keeps only those
 # of peers against which evidence is stored.
 FORMER_PREFIX = b"score/"
@@ -78,8 +84,9 @@ FORMER_PREFIX = b"score/"
 def points_for(reason: str) -> int:
     """Return the penalty points of a fault.
 
-    A suffix ("equivocation-commit") or prefix ("snail-ancestor-unknown") does not change them. An unknown message kind
-    ("<protocol>-kind") is free, since a newer version may have more.
+    The first match in PENALTIES counts: the whole reason, the reason without its first word (for a prefix, as in
+    "snail-ancestor-unknown"), or that first word alone (as in "equivocation-commit"). An unknown kind of consensus
+    message ("<protocol>-kind") is free, since a newer release may have more kinds.
     """
     if reason.endswith("-kind"):
         return 0
@@ -106,7 +113,10 @@ class ScoreLimits:
 
 
 class Verdict(NamedTuple):
-    """A peer's score after a fault, and the length in ns of the ban that the fault has started, or 0."""
+    """A peer's score after a fault, and the length in ns of the ban that the fault has started, or 0.
+
+    A new ban resets the score, so `score` is 0 whenever `ban` is not.
+    """
 
     score: int
     ban: int
@@ -116,7 +126,7 @@ class _Record:
     """One peer's stored penalties.
 
     `points` is the negated score as of the time `since` (ns), from which recovery counts. `bans` is the number of
-    earlier bans that double the next one.
+    earlier bans that double the next one. `banned_until` is the end of the last ban, or 0 if there was none.
     """
 
     __slots__ = ("banned_until", "bans", "points", "since")
@@ -155,6 +165,7 @@ class Scores:
             if next(iter(reader.scan(Table.EVIDENCE, peer, peer + b"\xff" * 33)), None) is not None:
                 self._batch.put(Table.PEERS, KEY_PREFIX + peer, record.encode())
                 loaded.append(entry)
+        # The order of eviction is not stored. Sort by `since`, which is close to the time of the peer's last fault.
         for _, peer, record in sorted(loaded, key=lambda entry: entry[:2]):
             self._records[peer] = record
 
@@ -172,8 +183,9 @@ class Scores:
     def penalise(self, now: int, peer: bytes, reason: str, *, needed: bool = False, proven: bool = False) -> Verdict:
         """Count a fault; one that is `proven` by evidence bans the peer.
 
-        Faults during a ban do not prolong it. A `needed` peer, without which the node would be isolated or lack a
-        quorum, is banned only on proof; until then its score stays just above the limit.
+        Faults during a ban add points but do not prolong it, even if proven. A `needed` peer, without which the node
+        would be isolated or lack a quorum, is banned only for a single fault of `PROOF_POINTS`. Lesser faults bring its
+        score no lower than one point above `ban_at`.
         """
         self._counts[reason] = self._counts.get(reason, 0) + 1
         cost = max(points_for(reason), PROOF_POINTS if proven else 0)
@@ -214,7 +226,11 @@ class Scores:
         return 0 if record is None else max(0, record.banned_until - now)
 
     def _record(self, now: int, peer: bytes) -> _Record | None:
-        """Return the peer's record; clamp times that a wrong clock put into the future."""
+        """Return the peer's record, or None. This may queue a write, even for a mere query.
+
+        A record dated in the future means that the clock was set back. It is redated to now, and its ban cut to at most
+        `ban_first`, so that the clock's error does not prolong the penalty.
+        """
         record = self._records.get(peer)
         if record is not None and record.since > now:
             record.banned_until = min(record.banned_until, now + self.limits.ban_first)
@@ -223,7 +239,7 @@ class Scores:
         return record
 
     def take_back(self, peer: bytes, points: int) -> None:
-        """Forgive so many points. A ban stays."""
+        """Refund the points of faults for which the peer was wrongly blamed. A ban stays."""
         record = self._records.get(peer)
         if record is not None:
             record.points = max(0, record.points - points)

@@ -1,12 +1,20 @@
 """Conversion of the Mysticeti graph into blocks: each committed leader vertex and its unordered history form one.
 
-A *vertex* is one replica's proposal for a round, and its *history* is the vertices that it refers to, transitively.
-`Committer` decides for each *slot* (a round and a leader's rank) whether that leader's vertex is committed. The block
-names the slot in `extra_data` and the vertex's digest in `mix_hash`, so a replica that joins midway can reconstruct
-which vertices are already ordered. A block is final at once, and *certified* when a quorum has signed (*sealed*) it.
+In each round every replica proposes a *vertex*: transactions, and references (`Ref`) to earlier vertices, its parents.
+All replicas must derive the same chain from this graph:
 
-A *mark* is a `mix_hash` and nonce that make a block the last one of this validator set. *Seats* are voting weights, of
-which f may be Byzantine. MYS-n are rules of spec/mysticeti.md.
+1. Each round has a list of leaders. A *slot* is a round and a position (*rank*) in that list. `Committer` decides, slot
+   by slot, whether the leader's vertex is committed or skipped.
+2. A committed vertex *orders* its *history*: itself and its ancestors within `depth` rounds, except those that an
+   earlier leader has ordered. Their transactions become one block, which is final at once.
+3. The replicas sign (*seal*) the block. With a quorum of seals it is *certified*: others can adopt it without a graph.
+
+The block's header names the leader and slot in `extra_data`, and the vertex's digest in `mix_hash`, so a replica that
+restarts or joins midway can reconstruct which vertices are already ordered.
+
+To change the validator set, replicas put a *mark*, a `mix_hash` with a non-zero nonce, into their vertices. With enough
+support a block takes the mark in place of the digest, and is this set's last. *Seats* are voting weights, of which f
+(`committee.faults`) may be Byzantine. MYS-n are rules of spec/mysticeti.md.
 """
 
 from collections.abc import Iterator
@@ -48,10 +56,13 @@ def slot_of(header: Header, start: int = 0) -> Slot:
 class Order:
     """Ordering state: `last` is the last decided slot, `certified` the last block that a quorum sealed.
 
-    `ordered` holds the ordered vertices that a later leader can still reach. After a start, or a block from a peer, it
-    is None until `rebuild_ordered` has rebuilt it; meanwhile `missing` lists the leader vertices that must be fetched
-    for that. Rounds up to `horizon` are no longer needed (MYS-32), since a replica that lacks them can start from
-    `certified`.
+    - `ordered` holds the ordered vertices above `horizon`. It is None at the start and after `resume`. The engine then
+      calls `rebuild_ordered` until that succeeds, and no block is made meanwhile.
+    - `missing` lists the leader vertices that must be fetched before `rebuild_ordered` can succeed.
+    - `horizon` is the highest round that is no longer needed (MYS-32), since a replica that lacks it can start from
+      `certified`. Both are set by `certify`.
+
+    With `depth` 10, `last` in round 50 and `certified` from round 45, `expired_round` is 40, `horizon` 35 and `lag` 5.
     """
 
     def __init__(self, core: CommitteeCore, graph: Graph, committer: Committer, depth: int, certified: Header) -> None:
@@ -61,7 +72,7 @@ class Order:
         self._depth = depth  # how many rounds of its history a leader vertex orders
         self.ordered: set[Ref] | None = None
         self.missing: tuple[Ref, ...] = ()
-        # Whether the last block built from the graph had no transactions.
+        # Whether the last block built from the graph had no transactions. Only `pace.py` reads it.
         self.last_was_empty = False
         # `core` is the replica's engine. `core.final` is its last final header, and `core.start` the number of the
         # block from which this validator set began.
@@ -90,7 +101,7 @@ class Order:
     # --- resuming from a certified block --------------------------------------------------------------------------
 
     def resume(self) -> None:
-        """Continue from the last final block, wherever it came from (MYS-40)."""
+        """Continue from `core.final` after the engine has moved it, as to a block from a peer (MYS-40)."""
         self.last = self.slot_of(self._core.final)
         self.ordered = None
 
@@ -141,8 +152,10 @@ class Order:
             raise InvariantBroken("cannot execute the graph before the ordered vertices are known")
         core, vertices = self._core, self._graph.vertices
         lowest_round = max(1, leader.round - self._depth + 1)
+        # The history is sorted by round, author and digest, so all replicas get the same order of transactions.
         unordered = self._graph.history(leader, lowest_round, self.ordered)
         self.ordered.update(unordered)
+        # A vertex's `block` is only a container for its encoded transactions, not a block of the chain.
         bodies = [(ref.author, vertices[ref.digest].block) for ref in unordered]
         proposed = [(raw, author) for author, body in bodies if body is not None for raw in body.transactions]
         if self._has_ended():
@@ -165,7 +178,7 @@ class Order:
             proposers=tuple(author for _, author in proposed),
         )
         block = core.chain.build(core.final, draft)
-        core.chain.check(block)
+        core.chain.check(block)  # raises if the block is invalid
         # Make the block the head, and final. Its certificate is stored later, once a quorum has sealed it.
         core.emit(Adopt(block.hash), Finalize(block.hash, certificate=b""))
         core.final = block.header
@@ -175,6 +188,7 @@ class Order:
     def _has_ended(self) -> bool:
         """Return whether the last final block has this validator set's mark, so that no block may follow (MYS-37)."""
         final = self._core.final
+        # A mark on the starting block has ended the previous validator set, not this one.
         return final.nonce != ZERO_NONCE and final.number > self._core.start
 
     def _mark(self, leader: Ref) -> Mark | None:

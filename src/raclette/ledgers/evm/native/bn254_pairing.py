@@ -1,12 +1,21 @@
 """Optimal ate pairing on BN254 for the EVM's precompile (EIP-197).
 
-These functions are compiled to machine code (`raclette.primitives.kernel`); `precompiles.bn254.pairing` is the Python
-reference. Numbers are in Montgomery form (see `bn254_field`). An Fp2 element is a u512. An Fp12 element, a
-polynomial in w over Fp2, is passed by its address (u64), and operations on it store into their first argument.
+Contracts verify zero-knowledge proofs by asking whether e(P1, Q1) * ... * e(Pn, Qn) = 1. The pairing e maps a point P
+of the curve and a point Q of its *twist*, a related curve over Fp2, into the field Fp12. It has two stages:
 
-A pair is a point P of the curve and a point Q of its twist over Fp2. The running multiple of Q has homogeneous
-coordinates (x, y, z) for (x / z, y / z), which avoid the reference's inversion in each step. X is the curve's
-parameter.
+1. Miller's loop multiplies Q by 6X + 2 with double-and-add, where X is the integer that defines BN254. Each step draws
+   a line through the points that it adds, and multiplies an accumulator, `value`, by that line's equation at P.
+2. The final exponentiation removes the factors that depend on how the lines were scaled.
+
+These functions are compiled to machine code (`raclette.primitives.kernel`); `precompiles.bn254.pairing` is the Python
+reference. `scratch(n)` returns the address of n bytes on the stack; `copy` and `fill` are C's memmove and memset.
+
+- A u256 is a number n modulo PRIME, held as n * _RADIX (Montgomery form) once it has passed `to_montgomery`.
+- A u512 is an element a + b*i of Fp2, with b in the upper half. `scale` multiplies it by a u256.
+- An element of Fp12 is six Fp2 coefficients of 1, w ... w**5, where w**6 = 9 + i. It is passed by address (u64).
+  Operations store into their first argument, which may also be an operand.
+- `point` is the address of the running multiple of Q. It holds (x, y, z) for (x / z, y / z), which avoids divisions.
+- The Frobenius map F raises to the power PRIME; `frobenius(to, a, n)` applies it n times.
 
 Source: Costello, Lange, Naehrig, Faster Pairing Computations on Curves with High-Degree Twists (PKC 2010); Aranha et
 al., Faster Explicit Formulas for Computing Pairings over Ordinary Curves (EUROCRYPT 2011), section 4.
@@ -42,7 +51,7 @@ from raclette.ledgers.evm.precompiles.bn254 import pairing
 from raclette.primitives.kernel import copy, fill, load64, load256, scratch, swap_bytes, u64, u256, u512
 
 _RADIX = 2**256
-# The constant of the twist's equation y**2 = x**3 + _B.
+# The constant of the twist's equation y**2 = x**3 + _B: the reference's (real, imaginary) pair as a u512.
 _B = sum(part * _RADIX % PRIME << 256 * position for position, part in enumerate(pairing.B))
 # 1 / 2 in the field.
 _HALF = (PRIME + 1) // 2 * _RADIX % PRIME
@@ -67,8 +76,8 @@ def check_pairing(source: u64, length: u64) -> u64:
     _final_exponentiation(product)  # one final exponentiation serves all pairs
     # Compare the product with one, eight bytes at a time.
     set_one(factor)
-    for digit in range(FP12_BYTES // 8):
-        if load64(product + 8 * digit) != load64(factor + 8 * digit):
+    for word in range(FP12_BYTES // 8):
+        if load64(product + 8 * word) != load64(factor + 8 * word):
             return 0
     return 1
 
@@ -81,14 +90,14 @@ def _evaluate_pair(source: u64, factor: u64) -> bool:
     x, y = swap_bytes(load256(source)), swap_bytes(load256(source + 32))
     x1, x0 = swap_bytes(load256(source + 64)), swap_bytes(load256(source + 96))
     y1, y0 = swap_bytes(load256(source + 128)), swap_bytes(load256(source + 160))
-    if not is_valid_point(x, y):
+    if not is_valid_point(x, y):  # P must be on the curve, or infinity
         return False
-    if x0 | x1 | y0 | y1 == 0:
+    if x0 | x1 | y0 | y1 == 0:  # Q, which is (x0 + x1*i, y0 + y1*i), is infinity
         return True
     if x0 >= PRIME or x1 >= PRIME or y0 >= PRIME or y1 >= PRIME:
         return False
     qx, qy = fp2(to_montgomery(x0), to_montgomery(x1)), fp2(to_montgomery(y0), to_montgomery(y1))
-    if square_fp2(qy) != add_fp2(multiply_fp2(square_fp2(qx), qx), _B):
+    if square_fp2(qy) != add_fp2(multiply_fp2(square_fp2(qx), qx), _B):  # Q is not on the twist
         return False
     if not _miller_loop(factor, to_montgomery(x), to_montgomery(y), qx, qy):
         return False
@@ -114,6 +123,7 @@ def _miller_loop(value: u64, px: u256, py: u256, qx: u512, qy: u512) -> bool:
         digit = _LOOP_DIGITS[index]
         if digit:
             _addition_step(value, point, px, py, qx, qy if digit == 1 else minus_qy)
+    # (ax, ay) is in turn F(Q), which is added, F(F(Q)), which is subtracted, and F(F(F(Q))) for the subgroup check.
     ax, ay = _frobenius_point(qx, qy)
     _addition_step(value, point, px, py, ax, ay)
     ax, ay = _frobenius_point(ax, ay)
@@ -146,6 +156,7 @@ def _doubling_step(value: u64, point: u64, px: u256, py: u256) -> None:
     store_fp2(point, multiply_fp2(half_xy, subtract_fp2(y2, f)))
     store_fp2(point + FP2_BYTES, subtract_fp2(square_fp2(g), add_fp2(e2, add_fp2(e2, e2))))
     store_fp2(point + 2 * FP2_BYTES, multiply_fp2(y2, h))
+    # The tangent at P is -h * py + 3 * x**2 * px * w + (e - y**2) * w**3.
     w_term = scale(add_fp2(x2, add_fp2(x2, x2)), px)
     _multiply_by_line(value, subtract_fp2(0, scale(h, py)), w_term, subtract_fp2(e, y2))
 
@@ -173,11 +184,11 @@ def _multiply_by_line(value: u64, constant: u512, w_term: u512, w3_term: u512) -
     store_fp2(line, constant)
     store_fp2(line + FP2_BYTES, w_term)
     store_fp2(line + 3 * FP2_BYTES, w3_term)
-    multiply_fp12(value, line, value)
+    multiply_fp12(value, line, value)  # `line` goes first, since the first factor's zero coefficients are skipped
 
 
 def _power_x(to: u64, a: u64) -> None:
-    """Raise an element of norm one to the curve's parameter X."""
+    """Store a ** X at `to`, which may be `a`. Valid only after the easy part of `_final_exponentiation`."""
     base, inverse, result = scratch(FP12_BYTES), scratch(FP12_BYTES), scratch(FP12_BYTES)
     copy(base, a, FP12_BYTES)
     copy(result, a, FP12_BYTES)
@@ -191,13 +202,16 @@ def _power_x(to: u64, a: u64) -> None:
 
 
 def _final_exponentiation(value: u64) -> None:
-    """Apply the final exponentiation, by a multiple of (prime**12 - 1) / order.
+    """Raise `value`, in place, to a multiple of (prime**12 - 1) / order, where `order` is the curve's number of points.
+
+    The extra factor makes the computation shorter. It is coprime to `order`, so the same inputs give one.
 
     Source: Fuentes-Castaneda, Knapp, Rodriguez-Henriquez, Faster Hashing to G2 (SAC 2011), section 5.1.
     """
     a, b, other = scratch(FP12_BYTES), scratch(FP12_BYTES), scratch(FP12_BYTES)
     power_2x, power_6xx, result = scratch(FP12_BYTES), scratch(FP12_BYTES), scratch(FP12_BYTES)
-    # Easy part: raise to (prime**6 - 1) * (prime**2 + 1). From then on, conjugation inverts.
+    # Easy part: raise to (prime**6 - 1) * (prime**2 + 1). The result and its powers have *norm one*: for them,
+    # `conjugate_fp12` gives the inverse, and the faster `square_of_norm_one` the square.
     conjugate_fp12(a, value)
     invert_fp12(b, value)
     multiply_fp12(value, a, b)

@@ -1,30 +1,36 @@
 """State records of elections with secret ballots. SEC-n are rules of spec/belenios.md.
 
-*Trustees* generate the election's key in a *ceremony*, and later decrypt the sum of the encrypted ballots. A *link* is
-the account that the organiser gives a voter or trustee. A *credential* is the public key of a voter's ballots, and a
-*receipt* is a ballot's hash. *Corrections* are the removal of links, and an election's extension or cancellation.
+An organiser announces an election and enrols voters. *Trustees* jointly generate its key in a *ceremony* of one or
+three rounds of messages; a restart of the ceremony begins a new *attempt*. Voters cast encrypted ballots, of which the
+trustees decrypt only the sum. Each step is an *action*, the content of a transaction, such as `Announce` or `Cast`.
+`execution.py` stores its results with `write`, and `Records` reads them.
+
+- A *link* is the account that the organiser gives a voter or trustee.
+- A *credential* is the public key, a curve point, with which a voter's ballots are verified.
+- A *receipt* is a ballot's hash.
+- *Corrections* are the removal of links, and an election's extension or cancellation.
 
 A record's key is 0x0f | keccak256(RLP [election's name, label, ...]), so it cannot collide with a 20-byte address. The
-labels and their values are:
+labels and their values follow. A `round` and a `trustee` are numbers from 1, and classes are stored as RLP lists.
 
-"terms"                      RLP [organiser, uuid, the data of `Announce`]
+"terms"                      `ElectionSetup`: RLP [organiser, uuid, the encoded `Announce`]
 "progress"                   `Progress`
 "committee"                  `Committee`
 "message", round, trustee    the trustee's text in the current attempt
 "election"                   the election's JSON text in the Belenios protocol, once the ceremony is complete
 "voter", account             `Voter`
 "roll", number               the current account of the voter with this number, from 0
-"credential", point          the account that is bound to it
+"credential", point          the account whose first ballot had this credential
 "receipt", text              the account that cast this ballot
-"sum"                        the weighted sum of each voter's last ballot
+"sum"                        the encrypted sum of each voter's last ballot times that voter's weight
 "decryption", trustee        `Decryption`: the trustee's partial decryption of the sum
 "result"                     RLP [count, ...]
 "casts" or "trace", number   `Event`: of a ballot, or of any other action
 
-Under the empty name, "count" is the number of elections, and "name", number is the name of each.
+The list of all elections is under the empty name: ("count",) has its length, and ("name", n) its entry n, from 0.
 
-`Progress` and `Voter` end with fields for corrections. Those are left out while they are all 0, so a chain without
-corrections has the same records in every release.
+`Progress` and `Voter` end with fields for corrections, from `removed` on. Those are left out while they are all 0, so
+a chain without corrections has the same records, and thus state roots, in releases that lack these fields.
 """
 
 from collections.abc import Callable
@@ -52,7 +58,8 @@ from raclette.primitives import rlp
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import Item, as_bytes, as_list
 
-# Phases. CLOSED awaits its result; VOID has ended with fewer voters than the announced minimum, and is not counted.
+# Phases, which are not stored but derived by `Records.phase`. The normal order is CEREMONY, VOTING, CLOSED (awaiting
+# the result), COUNTED. An election that ends before the announced minimum of voters has voted is VOID, and not counted.
 CEREMONY, VOTING, CLOSED, COUNTED, VOID = "ceremony", "voting", "closed", "counted", "void"
 CANCELLED = "cancelled"
 # The two logs: of ballots, and of all other actions. Each name is also a field of `Progress`.
@@ -63,18 +70,18 @@ class ElectionSetup(NamedTuple):
     """What never changes in an election. The trustees in `announced` are those of the first attempt."""
 
     organiser: bytes
-    uuid: str
+    uuid: str  # the election's id in Belenios: a hash of chain id, organiser and announcement
     announced: Announce
 
 
 class Progress(NamedTuple):
     """The end time of an election, and its counters."""
 
-    closes: int  # the end of voting, in seconds since 1970
+    closes: int  # the end of voting, in seconds since 1970; closing early, extending and cancelling move it
     voters: int = 0  # current links of voters
     weight: int = 0  # their total weight
     voted: int = 0  # links that have cast a ballot
-    voted_weight: int = 0
+    voted_weight: int = 0  # their total weight
     late: int = 0  # links enrolled after the first ballot
     replaced: int = 0  # links replaced by the organiser
     casts: int = 0  # length of the log `CASTS`
@@ -107,7 +114,7 @@ class Voter(NamedTuple):
     weight: int  # 0 once the link was replaced or removed
     ballots: int = 0  # ballots cast, of which only the last counts
     last: bytes = b""  # the last `Cast`, encoded
-    removed: int = 0  # 0 or 1; the field for corrections
+    removed: int = 0  # 1 if the link was removed; 0 if it is current or was replaced by another
 
 
 class Event(NamedTuple):
@@ -115,6 +122,7 @@ class Event(NamedTuple):
 
     `place` is its sequence number across both logs, from 0. `data_hash` is the keccak256 of the encoded action, and
     `kind` the number of its type. `size` is the number of links in `Invite`, `Replace` and `Remove`, and otherwise 0.
+    `height` is the number of its block, and `time` the chain's time at that block.
     """
 
     place: int
@@ -149,7 +157,10 @@ def key_of(name: bytes, *label: bytes | str | int) -> bytes:
 
 
 def write(state: StateWriter, name: bytes, label: tuple[bytes | str | int, ...], value: Any) -> None:
-    """Store bytes or text as they are, and a tuple as RLP. None removes the record."""
+    """Store a record of the election `name`, under a label such as ("voter", account).
+
+    Bytes and text are stored as they are, a number in big-endian form, and a tuple as RLP. None removes the record.
+    """
     # Leave out the fields for corrections while they are all 0.
     if isinstance(value, (Progress, Voter)) and not any(value[(size := value._fields.index("removed")) :]):
         value = value[:size]
@@ -175,7 +186,7 @@ def _decode_terms(record: bytes) -> ElectionSetup:
 
 
 class Records:
-    """Reader of the records of one election that exists."""
+    """A view of one election's records. Check `exists` first: "terms", "progress" and "committee" must be there."""
 
     def __init__(self, name: bytes, state: StateReader) -> None:
         self.name, self._state = name, state
@@ -216,7 +227,7 @@ class Records:
         return record
 
     def event(self, log: str, index: int) -> Event:
-        """Return the entry with this index in the log `CASTS` or `TRACE`."""
+        """Return the entry with this index in the log `CASTS` or `TRACE`. The entry must exist."""
         record: Event = self._read(_EVENT, log, index)
         return record
 
