@@ -1,7 +1,10 @@
 """Conformance tests of a store. Every store must pass `check_store`; a failure names the violated property.
 
 A *store* is a node's key-value database (`store.contract`): ordered bytes in named tables, written in atomic batches
-that are durable after `sync`. The checks use the tables as arbitrary namespaces.
+that are durable after `sync`. The checks use the tables as arbitrary namespaces, whatever a node keeps in them.
+
+`check_store` tests reads and writes, by giving an empty store to each function in `_CHECKS`; list a new check there.
+`check_power_cuts` tests durability. It is separate, and needs a `Disk` that can lose unsynced writes.
 """
 
 from collections.abc import Callable
@@ -12,7 +15,7 @@ from raclette.primitives.randomness import Random
 from raclette.store.contract import Batch, Reader, Store, Table
 
 MakeStore = Callable[[], Store]
-# Power cuts in one exam, and the most batches written between two.
+# The default number of power cuts, and an exclusive bound on the batches written between two.
 POWER_CUTS = 20
 BATCHES_BETWEEN_CUTS_MAX = 12
 
@@ -28,14 +31,14 @@ class Disk(Protocol):
 
 
 def check_store(make_store: MakeStore) -> None:
-    """Run every check on fresh, empty stores from `make_store`. Raises InvariantBroken at the first broken claim."""
+    """Run every check on fresh, empty stores from `make_store`. Raises InvariantBroken at the first failure."""
     for check in _CHECKS:
         store = make_store()
         try:
             check(store)
         finally:
             store.close()
-            store.close()  # idempotent
+            store.close()  # a second close must be harmless
 
 
 def check_power_cuts(disk: Disk, seed: int, cuts: int = POWER_CUTS) -> None:
@@ -43,6 +46,7 @@ def check_power_cuts(disk: Disk, seed: int, cuts: int = POWER_CUTS) -> None:
 
     Raises InvariantBroken, or the store's own error if it does not open.
     """
+    # Batches are numbered from 0 across all cuts. The store holds `written` of them; the first `synced` must survive.
     random, written = Random(seed), 0
     for _ in range(cuts):
         store = disk.start()
@@ -55,15 +59,16 @@ def check_power_cuts(disk: Disk, seed: int, cuts: int = POWER_CUTS) -> None:
             if random.chance(1, 4):
                 store.sync()
                 synced = written
-        disk.cut_power(random)
+        disk.cut_power(random)  # the store is not closed first, as in a real crash
         store = disk.start()
+        # The numbers of the surviving batches, as each of their two tables has them.
         votes = [int.from_bytes(key) for key, _ in store.scan(Table.CONSENSUS)]
         blocks = [int.from_bytes(key) for key, _ in store.scan(Table.BODIES)]
         store.close()
         _require(votes == list(range(len(votes))), "a power cut takes the last batches, never one before another")
         _require(blocks == votes, "a batch survives a power cut whole or not at all")
         _require(synced <= len(votes) <= written, "what was synced survives a power cut")
-        written = len(votes)
+        written = len(votes)  # the numbers of lost batches are used again
 
 
 def _numbered_batch(number: int, size: int) -> Batch:
@@ -118,14 +123,14 @@ def _operations_apply_in_order(store: Store) -> None:
     _require(store.get(Table.STATE, key) == b"2", "the last operation of a batch on a key wins")
     store.write(batch_of((Table.STATE, key, b"3"), (Table.STATE, key, None), (Table.STATE, b"never", None)))
     _require(store.get(Table.STATE, key) is None, "put then delete in one batch leaves nothing")
-    store.write(Batch())
+    store.write(Batch())  # an empty batch must be accepted
 
 
 def _a_batch_is_all_or_nothing(store: Store) -> None:
     bad = batch_of((Table.STATE, b"good", b"1"), ("no such table", b"k", b"v"))  # type: ignore[arg-type]
     try:
         store.write(bad)
-    except Exception:
+    except Exception:  # a store may refuse with any type of error
         _require(store.get(Table.STATE, b"good") is None, "a batch that fails leaves nothing behind")
     else:
         _require(False, "a batch with an unknown table is refused")
@@ -137,6 +142,7 @@ def _scans_are_ordered_and_half_open(store: Store) -> None:
     pairs = [(key, b"v" + key) for key in keys]
     _require(list(store.scan(Table.STATE)) == pairs, "a full scan gives every pair in byte order")
     _require(list(store.scan(Table.STATE, reverse=True)) == pairs[::-1], "a reverse scan gives them backwards")
+    # Bounds at, between and beyond the stored keys. None leaves that end open.
     bounds: list[bytes | None] = [*keys, b"\x00\x00", b"a\x01", b"zz", b"\xff\xff\xff", None]
     for start in bounds:
         for stop in bounds:
@@ -151,7 +157,8 @@ def _scans_are_ordered_and_half_open(store: Store) -> None:
 def _a_scan_is_one_moment(store: Store) -> None:
     store.write(batch_of(*((Table.STATE, bytes((i,)), b"old") for i in range(100))))
     scan = store.scan(Table.STATE)
-    first = next(scan)
+    first = next(scan)  # starts the scan, in case it is lazy
+    # Delete, overwrite and (from 100 on) insert keys while the scan is open.
     store.write(batch_of(*((Table.STATE, bytes((i,)), None if i % 2 else b"new") for i in range(150))))
     expected = [(bytes((i,)), b"old") for i in range(100)]
     _require([first, *scan] == expected, "writes during a scan do not show in it")
@@ -182,6 +189,7 @@ def _scans_do_not_disturb_each_other(store: Store) -> None:
 
 
 def _expect_state(reader: Reader, pairs: list[tuple[bytes, bytes]]) -> None:
+    """Check each way of reading `Table.STATE` against the sorted `pairs`, whose keys are among a, b, c and d."""
     rows = dict(pairs)
     _require(list(reader.scan(Table.STATE)) == pairs, "a snapshot scans as of its moment")
     _require(list(reader.scan(Table.STATE, reverse=True)) == pairs[::-1], "a snapshot scans backwards, too")
@@ -213,13 +221,13 @@ def _it_behaves_as_dictionaries(store: Store) -> None:
         store.write(batch)
         if random.chance(1, 10):
             store.sync()
-        if step % 50 == 25:
+        if step % 50 == 25:  # six snapshots, which are compared only after all later writes
             snapshots.append((store.snapshot(), {table: dict(rows) for table, rows in model.items()}))
     for reader, rows in [*snapshots, (store, model)]:
         for table in tables:
             _require(dict(reader.scan(table)) == rows[table], "random operations leave what a dictionary would hold")
             _require([k for k, _ in reader.scan(table)] == sorted(rows[table]), "a scan returns the keys in order")
-            keys = [bytes((i,)) for i in range(256)]
+            keys = [bytes((i,)) for i in range(256)]  # every possible key, present or not
             _require(
                 reader.get_many(table, keys) == [rows[table].get(k) for k in keys],
                 "get_many returns what a dictionary would hold",

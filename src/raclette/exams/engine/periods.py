@@ -1,13 +1,14 @@
-"""Engine exam: a signature is valid in one *period* only: one chain, committee, height, round, phase.
+"""Conformance test of a consensus engine: a signed message cannot be replayed in another period.
 
-The module `signatures` changes single bytes of a few messages. This check takes signatures to another chain, raises
-each number by steps that expose a truncated or reduced one, changes each hash, and mixes a message with *donors*:
-messages of its kind from other periods. The sender decodes each changed message at the moment of sending, since an
-engine that runs a nested engine per committee may decode only the current committee's messages.
+A *period* is the context of a vote: its chain, committee, height, round and phase. If the signed data omits the round,
+say, anyone can turn a vote of round 3 into one of round 4. So this test alters real messages and decodes them again.
+Decoding yields *claims*, (author, digest, signature), with the digest computed from the decoded fields. If an altered
+message has the same claim, the signature does not cover the change.
 
-A *claim* is (author, digest, signature), with the digest computed from the decoded fields. So if a changed message has
-the same claim, the signature does not cover the change. A *payload* is one byte for the message's kind and an RLP list.
-A *world* is a simulated network of engines.
+The messages come from a *world*, a simulated network of engines. Their encoding, the *payload*, is a byte for the kind
+and an RLP list (nested byte strings). Since the test does not know which items name the period, it raises numbers,
+changes hashes, and splices in items of *donors*: messages of the same kind from an earlier run. It does so at the
+moment of sending, since an engine with a nested engine per committee may decode only the current committee's messages.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -39,18 +40,18 @@ PERIODS_MAX = 6
 
 
 def check_periods(world: ExamWorld, watched: "WatchedWorld") -> None:
-    """Check the signatures of a finished world, and of a fresh one with another seed. Raises InvariantBroken."""
+    """Check the signatures of the finished `world`, then run and check the fresh `watched`. Raises InvariantBroken."""
     _check_chains(world)
     _check_kinds(world)
     watched.watch(world)
-    run_outages(watched)  # message losses make the engines change rounds
+    run_outages(watched)  # loses messages so that rounds change; `WatchedWorld.say` checks during the run
 
 
 def _check_chains(world: ExamWorld) -> None:
     """Check that no signature is valid on a chain with another id."""
     replica = world[1]  # a world is indexed by replica
     chain = world.chain_of(LightChain, replica.chain.chain_id + 1)
-    engine = world.new_engine(replica.node_id, chain, records={})
+    engine = world.new_engine(replica.node_id, chain, records={})  # a new node, with nothing on disk
     feed(engine, chain, Started(world.start_time))
     # One sample for each (kind, number of signatures).
     samples: dict[tuple[str, int], Message] = {}
@@ -64,6 +65,7 @@ def _check_chains(world: ExamWorld) -> None:
                 f"{message.kind}: its signature is also valid on a chain with another id; include the chain id in the "
                 "signed data"
             )
+    # Likewise for block 1's certificate (its proof of finality): the other chain must reject it or all its signatures.
     header = replica.chain.canonical(1)
     certificate = replica.chain.certificate(header.hash) if header is not None else b""
     if header is None or not certificate:
@@ -82,6 +84,7 @@ def _plain_signatures(claims: Sequence[Claim]) -> set[Claim]:
 
 
 def _decode_claims(engine: Engine, payload: bytes) -> tuple[Claim, ...]:
+    """Return the payload's claims as this engine sees them; none if it rejects the payload."""
     try:
         return engine.decode(payload).claims()
     except DecodeError:
@@ -92,11 +95,12 @@ def _check_kinds(world: ExamWorld) -> None:
     """Check that votes of two kinds never have the same single claim, unless one message wraps the other."""
     encode, first_by_claim = world[0].engine.encode, dict[Claim, Message]()
     for _, message in world.sent:
+        # Keep only single votes: no certificate or unsigned message (no author), attached proof, or proposal.
         if author_of(message) is None or len(message.claims()) > 1 or carries_block(message):
             continue
         other = first_by_claim.setdefault(message.claims()[0], message)
         if other.kind != message.kind:
-            # Compare the payloads without their byte for the kind.
+            # A wrapper contains the wrapped payload, so it rightly shares its claim. `[1:]` drops the kind byte.
             shorter, longer = sorted((encode(other)[1:], encode(message)[1:]), key=len)
             if shorter not in longer:
                 fail(
@@ -109,16 +113,16 @@ class WatchedWorld(ExamWorld):
     """A world that changes signed messages as they are sent, and has the sender's engine decode them."""
 
     def watch(self, earlier: ExamWorld) -> None:
-        """Start checking sent messages, with donors from `earlier`, another run of the same nodes."""
-        # The outer keys are the kind, and (kind, sender). The inner key is a message's first number, which stands for
-        # its period.
+        """Collect donors from `earlier`, another run of the same nodes. Must be called before this world runs."""
+        # The messages already mutated, by kind, and the donors, by (kind, sender's id). The inner key is the payload's
+        # first number (b"" if none), which serves as an approximation of its period.
         self._checked: dict[str, dict[bytes, Message]] = {}
         self._donors: dict[tuple[str, bytes], dict[bytes, Message]] = {}
         for sender, message in earlier.sent:
             _sample_if_new_period(self._donors.setdefault((message.kind, sender), {}), earlier[0].engine, message)
 
     def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
-        """Send a message, after checking it if it is the first of a sampled period."""
+        """Mutate the message if it is sampled, then send the original. The base class calls this for every message."""
         message, engine = effect.message, sender.engine
         if _sample_if_new_period(self._checked.setdefault(message.kind, {}), engine, message):
             donors = [donor for author in self.ids for donor in self._donors.get((message.kind, author), {}).values()]
@@ -160,7 +164,7 @@ def _with_raised_pairs(payload: bytes) -> Iterator[bytes]:
     """Yield the message with two equal numbers raised by one: a codec may compare a round with that of its proof."""
     fields = list(islice(numbers_of(payload), NUMBERS_MAX))
     for (_, first), (index, second) in combinations(enumerate(fields), 2):
-        if first.value and first.value == second.value:
+        if first.value and first.value == second.value:  # the values are bytes, and empty for zero
             # Raise the first number, then find the second again in the changed payload and raise it too.
             yield from (field.plus(1) for field in islice(numbers_of(first.plus(1)), index, index + 1))
 
@@ -191,13 +195,14 @@ def _require_signature_invalid(
         decoded = engine.decode(changed)
     except DecodeError:
         return
-    # ROUNDS lists attribute names such as "view" and "height". A message's first claim is its author's.
+    # First test: a field named in ROUNDS ("view", "height"...) has changed, but not the first claim, the author's.
     is_other_period = any(getattr(decoded, name, None) != getattr(message, name, None) for name in ROUNDS)
     if is_other_period and decoded.claims()[:1] == message.claims()[:1]:
         fail(
             f"{message.kind}: its author's signature is also valid in another period (height, view or round); include "
             f"these numbers in the signed data. The changed message: {changed.hex()}"
         )
+    # Second test, for fields of any name: all claims are those of a genuine message, but the encoding differs.
     # A closed message is an undecoded envelope for a nested engine that is not running; it has no claims.
     original = None if is_closed(decoded) else genuine.get(decoded.claims())
     if original is not None and engine.encode(decoded) != original:

@@ -1,9 +1,13 @@
 """Execution of a comparison of protocols on simulated whole nodes, and its summary over seeds.
 
-A `Job` is one protocol under one seed in one *case*: "calm" (no fault), "crash", "liar" (a Byzantine node) or
-"partition". The *load* is the period in which clients submit transactions. A block is final by a certificate of votes
-(`depth` is then 0), or else once `depth` blocks are built on it. A simulation yields a *report* of totals and violated
-invariants, and a *record* with the timeline from which `sim.measures` computes the quantities.
+A `Comparison` holds the settings that put several protocols under the same network and load. It expands into `Job`s:
+one protocol under one seed in one *case*, which is "calm" (no fault), "crash", "liar" (a Byzantine node) or
+"partition". `run_comparison` turns each job into a `Row`, and `summarise` averages the rows that differ only in seed.
+
+- The *load* is the period in which clients submit transactions. Its first part is the *warm-up*.
+- A block is *final* once an honest node finalises it or has `depth` blocks on top of it. Protocols with certificates
+  (a quorum's votes) get `depth` 0, which turns the second way off.
+- A simulation's *report* has totals and violated invariants. Its *record* is the timeline that `sim.measures` reads.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -68,8 +72,8 @@ class Row:
     digest: str  # a hash of all events, which identifies the run
     measured: int = 0
     latency_quantiles_ms: tuple[float | None, ...] = ()
-    timeout_ms: float | None = None  # after which a silent leader is replaced; set by `timeout_parameter`
-    timeout_parameter: str = ""
+    timeout_ms: float | None = None  # after which a silent leader is replaced
+    timeout_parameter: str = ""  # the name of the protocol's parameter that sets this timeout
     blocks: int | None = None
     virtual_s: float | None = None
     parameters: tuple[tuple[str, str], ...] = ()
@@ -84,7 +88,7 @@ class Row:
         return asdict(self) | {"parameters": dict(self.parameters), "recovered": self.recovered}
 
 
-# What is averaged, with units, in the order of the tables.
+# The fields of `Row` that a `Summary` averages, with their units, in the order in which they are shown.
 QUANTITIES: Mapping[str, str] = {
     "latency_p50_ms": "ms",
     "latency_p99_ms": "ms",
@@ -153,7 +157,7 @@ def build_simulation(comparison: Comparison, config: SimConfig) -> tuple[Simulat
         warm_up = WarmUp(time=config.workload.start + comparison.warm_up_s * SECOND)
         return Simulation(config, record=True, warm_up=warm_up, rates_until=load_end)
 
-    load_end = config.duration
+    load_end = config.duration  # `simulation_of` measures rates up to here, even if the duration is extended
     simulation = simulation_of(config)
     nodes = (host.node for host in simulation.world.hosts if host.honest)
     if any(isinstance(node, Node) and node.engine.needs_certificate for node in nodes):
@@ -165,10 +169,11 @@ def build_simulation(comparison: Comparison, config: SimConfig) -> tuple[Simulat
 def run_until_final(simulation: Simulation, depth: int, load_end: int) -> tuple[SimReport, RunRecord]:
     """Run a recorded simulation. With a `depth`, stop early once every transaction lies that deep.
 
-    It does not stop early before `load_end` (ns), or while `simulation.missing` says why the nodes have not converged.
+    An early stop also needs the load to be over (`load_end`, ns) and the nodes to have converged: `simulation.missing`
+    returns what they still lack. Otherwise the simulation runs to its own end.
     """
     world = simulation.world
-    for _ in simulation.steps():
+    for _ in simulation.steps():  # each step advances virtual time by one slice
         if (
             depth
             and world.kernel.now >= load_end
@@ -185,7 +190,7 @@ def run_until_final(simulation: Simulation, depth: int, load_end: int) -> tuple[
 def _are_all_at_depth(simulation: Simulation, depth: int) -> bool:
     """Return whether all transactions were executed, and none is in the top `depth` blocks of an honest node."""
     host = next(host for host in simulation.world.hosts if host.honest and host.alive)
-    top = islice(simulation.archive.branch(view_of(host).head), depth)
+    top = islice(simulation.archive.branch(view_of(host).head), depth)  # from the head downwards
     return not simulation.clients.waiting and not any(block.transactions for block in top)
 
 
@@ -206,7 +211,7 @@ def _describe_finality(depth: int, record: RunRecord) -> str:
 
 def latency_quantiles(waits: Waits, percents: Sequence[int]) -> list[float | None]:
     """Return percentiles in ms; None for those beyond what was observed. 100 is the longest wait, if all ended."""
-    longest = waits.ended[-1] if waits.ended and not waits.censored else None
+    longest = waits.ended[-1] if waits.ended and not waits.censored else None  # `ended` is ascending
     times = (longest if percent == 100 else waits.percentile(percent) for percent in percents)
     return [None if time is None else time / MILLISECOND for time in times]
 
@@ -218,12 +223,15 @@ def _run_task(task: tuple[Comparison, Job]) -> Row:
 def run_comparison(
     comparison: Comparison, *, jobs: int = 1, progress: Callable[[Row], None] | None = None
 ) -> list[Row]:
-    """Return the rows in the order of `jobs_of`, calling `progress` after each. Raises ConfigError, WorkerDied."""
+    """Run every `Job` on `jobs` worker processes. Raises ConfigError, WorkerDied.
+
+    `progress` gets each row as it arrives; the result is in the order of `jobs_of`.
+    """
     planned, rows = list(jobs_of(comparison)), {}
-    # `each_run` checks this fingerprint around every run, so that all of them use the same code.
+    # A fingerprint of the source code. `each_run` checks it around every run, so that all runs use the same code.
     code = measured_code(comparison.protocols, [comparison.ledger])
     for (_, job), row in each_run(code, _run_task, [(comparison, job) for job in planned], jobs):
-        if isinstance(row, Died):
+        if isinstance(row, Died):  # the worker process ended without a result
             raise WorkerDied(f"{job.protocol}, {job.case}, seed {job.seed}: {row}")
         rows[job] = row
         if progress is not None:
@@ -287,11 +295,11 @@ def summarise(rows: Sequence[Row]) -> list[Summary]:
 
 
 def _summary(rows: Sequence[Row]) -> Summary:
-    first = rows[0]
+    first = rows[0]  # supplies the descriptive fields, which are taken to be equal for all seeds
     samples = {
         name: values for name in QUANTITIES if (values := _values_if_complete([getattr(row, name) for row in rows]))
     }
-    # Transpose the rows' percentiles into pairs of (percent, its value in each run).
+    # Transpose the rows' percentiles into pairs of (percent, its value in each run); none if the rows have none.
     columns = zip(PERCENTS, zip(*(row.latency_quantiles_ms for row in rows), strict=True), strict=False)
     return Summary(
         protocol=first.protocol,

@@ -1,20 +1,19 @@
 """GHOST against the longest chain under load: both waste blocks, but only one of them loses security by it.
 
-Sompolinsky and Zohar 2015: under load, the longest chain grows more slowly than blocks are found. An attacker who mines
-in private only has to outgrow it, and so needs 1 / (2 + lambda_h D) of the hash power instead of one half. GHOST weighs
-whole subtrees, including stale blocks, so its attacker needs one half at any load. GHOST's main chain still grows at a
-rate of at least lambda / (1 + 2 lambda D).
+Blocks that are found while another still travels cause forks. The *load* lambda D, the honest miners' block rate times
+the network's delay, says how often. *Growth* is the fraction of mined blocks that enter the main chain. Sompolinsky and
+Zohar 2015 predict it, and the share of all hash power with which a privately mined branch wins:
 
-The experiment publishes a private branch block by block until the real fork choice switches to it. It does so for a
-short and a long race and takes the difference, which excludes the first blocks, before honest mining is steady.
+- Longest chain (fork choice "heaviest"): `growth(load)` is 1 / (1 + load). An attacker only has to outgrow this chain,
+  so a share of 1 / (2 + load) suffices.
+- GHOST: growth is at least 1 / (1 + 2 load). Stale blocks add to their subtree's weight, so an attacker needs one half.
 
-With one delay for all, honest miners share one view and both rules give the same chain; so growth is also measured
-among whole engines in a network of several hops, where views differ. There D is the longest delay of any block to any
-node, and the formulas are lower bounds.
+Each `Row` of the result judges one measurement against its formula. There are two setups:
 
-Lambda is the block rate (lambda_h that of the honest miners), D the network's delay, and the *load* their product. An
-*engine* is a node's real consensus state machine. *Growth* is the share of mined blocks that enter the main chain.
-`growth(load)` is its theoretical value for the longest chain, whose fork choice is called "heaviest".
+- `_model_rows`: every block takes exactly D to reach everybody. A run (or "race") mines an honest tree, then adds a
+  private branch until the real fork choice switches. If 50 private blocks beat 100 honest ones, the share is 1/3.
+- `_network_rows`: in the model all miners share one view, so growth is also measured among *engines* (nodes' real
+  consensus state machines) that are several hops apart. D is then the longest delay, and the formulas are lower bounds.
 """
 
 from dataclasses import replace
@@ -58,7 +57,7 @@ _IDLE_INTERVAL_HOPS = 10_000
 
 
 def longest_chain_share(load: float) -> float:
-    """Return the share that an attacker needs to outgrow honest miners with `load` = lambda_h D."""
+    """Return the share that an attacker needs to outgrow the honest miners' longest chain."""
     return 1 / (2 + load)
 
 
@@ -81,27 +80,29 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def measure(seed: int, load: float, blocks: int, runs: int, *, ghost: bool) -> tuple[list[float], list[float]]:
-    """Return each run's main chain growth, and the hash power that a private branch needs."""
+    """Return each run's main chain growth, and each run's share of the hash power that a private branch needs."""
     growths, shares = [], []
-    seed = point_seed(seed, load, ghost)
+    seed = point_seed(seed, load, ghost)  # independent draws for each load and rule
     for run_number in range(runs):
-        # Both trees use the same draws, so `short` is the first half of `long`; their difference omits the start.
+        # Both trees use the same draws, so `short` is the first half of `long`; their difference omits the start,
+        # where forks have not yet reached their steady rate. `found` counts all mined blocks, stale ones included.
         short, long = (
             mine_tree(seed, _STREAM + run_number, load, found, ghost=ghost, window=_WINDOW)
             for found in (blocks // 2, blocks)
         )
         growths.append((long.height - short.height) / (long.found - short.found))
-        # `attacker_needs` is the length at which a private branch from genesis wins.
+        # `attacker_needs` adds a branch from genesis to the tree until it wins, so the heights must be read first.
         needed, honest = long.attacker_needs() - short.attacker_needs(), long.found - short.found
         shares.append(needed / (needed + honest))
     return growths, shares
 
 
 def _model_rows(settings: Settings, load: float, ghost: bool) -> list[Row]:
+    """Judge one rule's growth and needed share. Each `error` is a standard error; GHOST's come from the samples."""
     blocks, runs, seed = settings.whole("blocks"), settings.whole("runs"), settings.seed
     growths, shares = measure(seed, load, blocks, runs, ghost=ghost)
     point, rule = {"load": load}, "GHOST" if ghost else "longest chain"
-    slack = 2 / (blocks // 2)  # two blocks, for the edges of the measured half
+    slack = 2 / (blocks // 2)  # extra tolerance: a block at each end of the measured half ("their ends" below)
     grown, grown_error = mean_and_error(growths)
     share, share_error = mean_and_error(shares)
     if ghost:
@@ -112,7 +113,7 @@ def _model_rows(settings: Settings, load: float, ghost: bool) -> list[Row]:
                 grown,
                 confidence_interval(grown, grown_error),
                 at_least=ghost_growth_bound(load),
-                at_most=growth(load),
+                at_most=growth(load),  # no branch grows faster than the longest
                 tolerance=sampling_tolerance(grown_error) + slack,
                 grounds=describe_tolerance(grown_error, f"{runs} runs + their ends"),
                 trials=blocks * runs,
@@ -145,13 +146,13 @@ def _network_rows(settings: Settings, load: float) -> list[Row]:
     nodes, blocks, seed = settings.whole("nodes"), settings.whole("network_blocks"), settings.seed
     rows = []
     for rule, lower_bound in (("heaviest", growth), ("ghost", ghost_growth_bound)):
-        share, actual_load = network_growth(point_seed(seed, load, rule == "ghost"), nodes, blocks, load, rule)
+        grown, actual_load = network_growth(point_seed(seed, load, rule == "ghost"), nodes, blocks, load, rule)
         rows.append(
             compare_to_bounds(
                 f"growth among engines, {rule}",
                 {"load": actual_load},
-                share,
-                wilson_interval(round(share * blocks), blocks),
+                grown,
+                wilson_interval(round(grown * blocks), blocks),
                 at_least=lower_bound(actual_load),
                 tolerance=SIGMAS * growth_error(actual_load, blocks) + 2 / blocks,
                 grounds="4 standard errors of the blocks",
@@ -164,7 +165,7 @@ def _network_rows(settings: Settings, load: float) -> list[Row]:
 
 
 def network_growth(seed: int, nodes: int, blocks: int, load: float, rule: str) -> tuple[float, float]:
-    """Return the growth and lambda D of `nodes` engines with the fork choice `rule`; D is the longest delay."""
+    """Return the growth of `nodes` engines under the fork choice `rule`, and the load after rounding the interval."""
     from raclette.sim.pow import make_wiring, run_pow
 
     wiring = make_wiring(nodes, seed=seed, topology="regular", degree=min(4, nodes - 1), delay_ms=_HOP_MS)
@@ -183,6 +184,7 @@ def network_growth(seed: int, nodes: int, blocks: int, load: float, rule: str) -
 def _comparison_row(
     settings: Settings, quantity: str, point: dict[str, float], value: float, error: float, theory: float, slack: float
 ) -> Row:
+    """Return a row that passes if `value` is within sampling noise plus `slack` of `theory`; `grounds` says why."""
     return compare(
         quantity,
         point,
@@ -199,7 +201,7 @@ def _comparison_row(
 
 
 def _figures(settings: Settings, rows: list[Row]) -> tuple[Figure, ...]:
-    curve = [10 ** (i / 20) for i in range(-40, 21)]
+    curve = [10 ** (i / 20) for i in range(-40, 21)]  # the loads at which formulas are drawn: 0.01 to 10
     load = Axis("blocks found while one travels (lambda D)", scale="log")
     return (
         Figure(
@@ -241,6 +243,7 @@ EXPERIMENT = Experiment(
     claim="Load makes the longest chain easier to outgrow; against GHOST an attacker needs half of the power.",
     papers=(SECURITY,),
     parameters=(
+        # Name, help text, default, minimum, maximum. `quick` is the default of a quick run; `whole` means integer.
         Parameter("load", "block rate times network delay (lambda D)", (0.1, 0.5, 1, 2, 5), 0.001, 20, quick=(0.5, 2)),
         Parameter("blocks", "honest blocks of a race", 2_000, 200, 20_000, quick=600, whole=True),
         Parameter("nodes", "engines in the network; 0: none", 60, 0, 1_000, quick=20, whole=True),

@@ -1,6 +1,12 @@
 """Data model of a figure: axes and layers of plain numbers, shared by both renderers and the CSV export.
 
-A *layer* is one set of data in a figure, such as a line. `page.py` renders figures as HTML, `picture.py` for print.
+Code that measures something describes its chart here, without a plotting library. `page.py` renders it as HTML and
+`picture.py` for print; the functions below make the decisions that both share. A *layer* is one set of data:
+
+    Figure("latency", "Latency", Axis("nodes"), Axis("median", unit="ms"), [Line("pbft", [4, 7], [80, 95])])
+
+A layer's `name` labels it in the legend. Its sequences are parallel, with an entry per point, unless it says otherwise;
+an optional one may be empty. `low` and `high` are the ends of an interval, not distances from the value.
 """
 
 from collections.abc import Sequence
@@ -19,7 +25,7 @@ Numbers: TypeAlias = Sequence[Number]
 class Axis:
     """An axis. Give the unit in `label`, or as `unit` to format single values with it (`amounts.say`).
 
-    `limits` fix the range; `whole` puts ticks at integers only.
+    `limits` fix the range; `whole` puts ticks at integers only; `ticks=False` draws none.
     """
 
     label: str
@@ -43,8 +49,9 @@ class Axis:
 class Line:
     """Connected points, with a band from `low` to `high` if given.
 
-    `dashed` and `dotted` are for theory, `steps` for step functions. Layers with the same `series` share a colour; -1
-    takes the next. `marked` draws dots and error bars instead of the band.
+    `dashed` and `dotted` are line styles, by convention for theoretical curves. `steps` holds each y until the next x.
+    `marked` adds a dot at each point, and draws error bars instead of the band. `series` is the number of a colour, so
+    that layers can share one; with -1 the renderer assigns colours in turn.
     """
 
     name: str
@@ -103,7 +110,7 @@ class Heatmap:
 
 @dataclass(frozen=True)
 class Graph:
-    """Vertices at (x, y) joined by `edges` (pairs of vertex numbers); `group` colours them, `notes` name them."""
+    """Vertices at (x, y), with `edges` as (from, to) indices. Equal `group`s share a colour; `notes` name vertices."""
 
     name: str
     x: Numbers
@@ -153,7 +160,10 @@ class Figure:
 
 
 def merge_identical_lines(figure: Figure) -> list[Layer]:
-    """Return the layers to draw, with identical lines merged under their joined names."""
+    """Return the layers to draw, merging lines with equal x and y, which would hide each other.
+
+    Lines "a" and "b" become "a, b (equal)", with the style and interval of the first.
+    """
     lines_by_points: dict[tuple[object, ...], list[Line]] = {}
     drawn: list[Layer] = []
     for layer in figure.layers:
@@ -164,6 +174,7 @@ def merge_identical_lines(figure: Figure) -> list[Layer]:
                 continue
         drawn.append(layer)
     separator = "; " if any("," in layer.name for layer in figure.layers) else ", "
+    # The joined name of each line that stands for several. Keyed by `id`, since a layer with lists is not hashable.
     names = {
         id(same[0]): separator.join(line.name for line in same) for same in lines_by_points.values() if len(same) > 1
     }
@@ -173,7 +184,7 @@ def merge_identical_lines(figure: Figure) -> list[Layer]:
 def error_bar_shifts(layers: Sequence[object]) -> dict[int, float]:
     """Return a shift along x for each curve with error bars, so that the bars do not cover each other.
 
-    The keys are `id(layer)`. The shifts are centred on 0, in steps whose size the renderer chooses.
+    The keys are `id(layer)`. The shifts are centred on 0 (-1, 0, 1 for three), in steps of the renderer's choice.
     """
     marked = [layer for layer in layers if isinstance(layer, Line) and layer.marked and layer.low]
     return {id(layer): index - (len(marked) - 1) / 2 for index, layer in enumerate(marked)}
@@ -190,13 +201,15 @@ def categories(layers: Sequence[Bars]) -> list[str]:
 
 
 def needs_legend(figure: Figure) -> bool:
-    """Return whether the figure needs a legend."""
+    """Return whether there are several layers, not counting heatmaps and spans, or several groups in a graph."""
     layers = [layer for layer in figure.layers if not isinstance(layer, (Heatmap, Spans))]
     return len(layers) > 1 or any(isinstance(layer, Graph) and len(set(layer.group)) > 1 for layer in layers)
 
 
 def columns(layer: Layer) -> list[tuple[str, Sequence[Number | str]]]:
-    """Return the layer as named columns of equal length; for a graph, one row per vertex."""
+    """Return the layer as a table of (heading, values), without the optional columns that are empty.
+
+    A heatmap has a row per cell. A graph has one per vertex, so only one incoming edge is kept, as suits a tree."""
     table: list[tuple[str, Sequence[Number | str]]]
     if isinstance(layer, Bars):
         table = [("label", layer.labels), ("value", layer.values), ("low", layer.low), ("high", layer.high)]

@@ -1,8 +1,15 @@
 """Main loop of the hunt: run seeds in parallel up to a limit, then shrink and save the failing ones.
 
-Each seed selects a *tactic*, which generates a *schedule* (the nodes, load and faults of one run) and runs it. A
-*breach* is a violation of an invariant, named after its *checker*. A *mutant* is a planted bug that the hunt should
-catch. The tactics in `NARRATED` also return a *story*, a round-by-round summary of the run.
+The hunt is randomised fault testing of a protocol. Each seed selects a *tactic* (a kind of test), which generates a
+*schedule* (the nodes, load and faults of one run) and runs it deterministically. `hunt` has two stages:
+
+1. Workers run seeds. Each `Outcome` lists the run's *breaches*: violated invariants, named after their *checker*.
+   `EXCEPTION`, `TIMEOUT` and `DIED` stand in for a checker if the run raised, hung or killed its worker.
+2. The lowest failing seeds become `Finding`s. This process *shrinks* a few of them: it reruns ever smaller schedules,
+   and keeps those that fail in the same way.
+
+A *mutant* is a planted bug that the hunt should catch, and a *ledger* the application on the chain. The tactics in
+`NARRATED` also return a *story*, a round-by-round summary of the run.
 """
 
 import time
@@ -31,7 +38,7 @@ from raclette.system.usage import usable_cores
 
 # Number of different checkers whose first failing seed is shrunk and written to files.
 FINDINGS_MAX = 3
-SHRINK_SECONDS = 30.0
+SHRINK_SECONDS = 30.0  # default wall-clock limit for shrinking one finding
 # Failing seeds that a report lists one by one.
 LISTED_MAX = 100
 
@@ -51,7 +58,7 @@ class HuntConfig:
     seconds: float = 0.0
     first: int = 0
     mutant: str = ""
-    jobs: int = 0
+    jobs: int = 0  # worker processes; 0 means one per core
     out: Path | None = None
     dissect: bool = True
     shrink_seconds: float = SHRINK_SECONDS
@@ -135,9 +142,9 @@ class HuntReport:
     """Result of a hunt. `seconds` excludes shrinking."""
 
     config: HuntConfig
-    coverage: Coverage
-    findings: list[Finding]
-    failures: int
+    coverage: Coverage  # counts the seeds, and the events that their runs produced
+    findings: list[Finding]  # the lowest `LISTED_MAX` failing seeds, ascending
+    failures: int  # the number of all failing seeds
     seconds: float
     interrupted: bool = False
 
@@ -151,7 +158,7 @@ class HuntReport:
         first = self.findings[0] if self.findings else None
         tried = self.coverage.seeds
         if self.config.mutant and first is not None:
-            tried = first.seed - self.config.first + 1
+            tried = first.seed - self.config.first + 1  # omits later seeds that happened to run in parallel
         return {
             "protocol": self.config.protocol,
             "mutant": self.config.mutant or None,
@@ -185,6 +192,7 @@ def hunt(config: HuntConfig, progress: Callable[[Outcome, Coverage], None] | Non
     config.validate()
     config = config.with_ledger_seeds()
     jobs = config.jobs or usable_cores()
+    # A hunt that is restricted to some tactics or one ledger is not required to produce every event.
     coverage = Coverage(config.protocol, has_all_tactics=not (config.tactics or ledger_of_seed(config.first)))
     failures: list[Outcome] = []
     started = time.monotonic()
@@ -240,6 +248,7 @@ def _shrink_and_save_findings(config: HuntConfig, findings: list[Finding]) -> No
             checkers.append(checker)
             if checker not in (TIMEOUT, DIED):  # a run that hung or killed its worker process is not repeated here
                 shrink_and_save(finding, config.folder(finding.seed, len(checkers) - 1), config)
+    # The exception shrunk above may have no story, so add one that has, even beyond `FINDINGS_MAX`.
     narrated = next(
         (other for other in findings if other.breach.checker == EXCEPTION and other.tactic in NARRATED), None
     )
@@ -250,14 +259,14 @@ def _shrink_and_save_findings(config: HuntConfig, findings: list[Finding]) -> No
 def shrink_and_save(finding: Finding, folder: Path, config: HuntConfig) -> None:
     """Shrink a finding's schedule within the time limit, write its replay, transcript and diagram, and update it."""
     tactic = TACTICS[finding.tactic]
-    schedule = draw_schedule(tactic, config.protocol, finding.seed, config.mutant, config.without)
+    schedule = draw_schedule(tactic, config.protocol, finding.seed, config.mutant, config.without)  # the failing one
     checker = finding.breach.checker
 
     def run(candidate: Schedule) -> Outcome:
         return run_schedule(tactic, candidate, config.mutant, without=config.without)
 
     def same_breach(candidate: Schedule) -> Breach | None:
-        # An exception in another line is another bug, whose story would not fit the summary.
+        # `where` is an exception's line in the user's own code, else empty. Another line means another bug.
         same = (
             other
             for other in run(candidate).breaches
@@ -269,7 +278,7 @@ def shrink_and_save(finding: Finding, folder: Path, config: HuntConfig) -> None:
         return same_breach(candidate) is not None
 
     deadline = time.monotonic() + config.shrink_seconds
-    shrinker = Shrinker(fails, lambda: time.monotonic() < deadline)
+    shrinker = Shrinker(fails, lambda: time.monotonic() < deadline)  # both passes share the deadline
     shrunk = shrinker.shrink(schedule)
     # Where the tactic can, replace the choices made during the run by explicit steps, and shrink those too.
     if tactic.spell_out is not None and fails(explicit := tactic.spell_out(shrunk.schedule)):

@@ -1,10 +1,12 @@
-"""Bugs of a node's sync, gossip and engine restart, such as a believed height, or bans of peers after a pause.
+"""Deliberate bugs in a node's sync, gossip and engine restart, which show that randomised testing finds such bugs.
 
-Each `mutant(id, where it is tested, title, ...)` is a deliberate bug that randomised testing must find. Its `swaps`
-monkey-patch the real code, and one of the checkers in `invariants` must report it.
+Start at `MUTANTS`; the code above it is wrong on purpose. In each `mutant(id, protocol, title, ...)`:
 
-`ON_COMMITTEE` bugs are tested with a fixed committee, and `ON_WORK` bugs with proof of work. `PROGRESS` lists the
-checkers of liveness, and `source` says where a bug was described.
+- The protocol to test with is `ON_COMMITTEE` (a fixed committee) or `ON_WORK` (proof of work).
+- Each `Swap(owner, name, value)` monkey-patches a class or module while the bug is planted. So a function here that
+  takes `self` becomes a method of the annotated class, and uses its private members.
+- One of the checkers in `invariants` must report the bug. `PROGRESS` lists those of liveness.
+- `source` says where the bug was described.
 """
 
 from collections.abc import Callable, Sequence
@@ -27,13 +29,13 @@ from raclette.node.sync_handler import SyncHandler
 from raclette.node.wire import ConsensusMessage, Status
 from raclette.primitives.units import SECOND
 
-# The checkers that fire when cheap messages cost a node much work or memory.
+# The checkers that fire when cheap messages cost a node much computation or memory (unrelated to `ON_WORK`).
 WORK = ("work-of-event", "work-of-return", "livelock", "memory")
-# How far behind the highest claim a node may be and still take part in consensus.
+# Bug T6: how far behind the highest claimed height a node may be and still take part in consensus.
 NEAR_BLOCKS = 16
-# Announcers that are remembered for one item.
+# Bug R61: how many peers are remembered as having announced one item (a gossiped transaction or block).
 ANNOUNCERS_MAX = 8
-# Silence after which a peer is considered dead.
+# Bug R2: the gap between a node's own events after which it blames its peers.
 SILENCE_NS = 2 * SECOND
 
 # The real methods, saved before any patch. `Node._guarded` runs an event's handler; `peer` is None for a timer.
@@ -46,9 +48,10 @@ _announced = MissingItems.announced
 
 
 class _ClaimedHeights:
-    """Greatest height ever claimed to each node, including claims of peers banned since."""
+    """State of T6: the greatest height ever claimed to each node, including claims of peers banned since."""
 
     def __init__(self) -> None:
+        # One instance serves all simulated nodes and runs; weak keys let an entry vanish with its node.
         self.highest: WeakKeyDictionary[Chain, int] = WeakKeyDictionary()
 
     def status(self, handler: SyncHandler, peer: bytes, status: Status) -> None:
@@ -57,7 +60,7 @@ class _ClaimedHeights:
         _status(handler, peer, status)
 
     def received(self, relay: ConsensusRelay, peer: bytes, message: ConsensusMessage) -> None:
-        """Process consensus messages only near the claimed height."""
+        """Drop consensus messages while far below the claimed height, so that one false claim silences the node."""
         if self.highest.get(relay._chain, 0) <= relay._chain.head.number + NEAR_BLOCKS:
             _received(relay, peer, message)
 
@@ -65,6 +68,7 @@ class _ClaimedHeights:
 CLAIMED_HEIGHTS = _ClaimedHeights()
 
 
+# Swaps need plain functions: a bound method of `CLAIMED_HEIGHTS` would not receive the patched object as `self`.
 def _status_believed(self: SyncHandler, peer: bytes, status: Status) -> None:
     CLAIMED_HEIGHTS.status(self, peer, status)
 
@@ -74,7 +78,7 @@ def _received_when_near(self: ConsensusRelay, peer: bytes, message: ConsensusMes
 
 
 class _SilenceTracker:
-    """When each node last handled an event, by its own clock."""
+    """State of R2: when each node last handled an event, by its own clock. A paused node sees a long gap."""
 
     def __init__(self) -> None:
         self.last_event_ns: WeakKeyDictionary[Node, int] = WeakKeyDictionary()
@@ -103,7 +107,10 @@ def _never_deep(self: ConsensusRelay, parent: Header) -> bool:
 
 
 def _release_ignoring_work(self: HeaderCheck, download: HeaderDownload, proof: Header | None) -> None:
-    """Fetch a branch's bodies (*release* it) once enough of its headers are held, ignoring its work."""
+    """Fetch a branch's bodies once `headers_max` (by default 4,096) headers wait in `held`, however little work it has.
+
+    The real method takes `released` to mean that the branch has already proved heavy enough.
+    """
     download.released = download.released or len(download.held) >= self._limits.headers_max
     _release(self, download, proof)
 
@@ -114,13 +121,13 @@ def _always_reproducible(event: Event, make_engine: Callable[[], Any]) -> bool:
 
 
 def _restart_without_sync(self: Node, failed: Event) -> None:
-    """Restart the engine, but disable the sync that must fetch the certificates of its stored blocks."""
+    """Restart the engine, but disable for good `sync.start`, which fetches the certificates of its stored blocks."""
     self.sync.start = lambda: None  # type: ignore[method-assign]
     _restart_engine(self, failed)
 
 
 def _make_room_without_evicting(self: MissingItems, peer: bytes, wanted: int) -> int:
-    """Give new announcements only the table's free entries, instead of evicting those of flooding peers."""
+    """Return how many of `wanted` announcements fit the free room, without evicting those of flooding peers."""
     return min(wanted, self._limits.missing_max - self._count)
 
 
@@ -133,7 +140,7 @@ def _keep_only_first_announcers(self: MissingItems, now: int, peer: bytes, items
     """Ignore announcements of items that have `ANNOUNCERS_MAX` announcers, even if none of those delivers."""
     known = self._items
     unfilled = [item for item in items if item not in known or len(known[item].announcers) < ANNOUNCERS_MAX]
-    return _announced(self, now, peer, unfilled)
+    return _announced(self, now, peer, unfilled)  # the number refused, which omits those ignored here
 
 
 MUTANTS: tuple[Mutant, ...] = (

@@ -1,12 +1,14 @@
 """Scenarios at instant fidelity: mining attacks without a network, as papers model them.
 
-Such a run is a *race* of three groups of miners (`sim.attacks.instant`): the attacking pool, the fraction *gamma* of
+A *scenario* is a TOML file that describes a simulation; its `fidelity` selects how much detail is simulated.
+A run here is a *race* of three groups of miners (`sim.attacks.instant`): the attacking pool, the fraction *gamma* of
 the honest miners that hears the pool first in a tie, and the rest. There is no latency, gossip or transaction, so only
 the attack causes stale blocks. The protocol is `nakamoto` or a *mining rule*: a variant of its fork choice, rewards or
 difficulty. The attacker's share and gamma are in parts per million.
 
-This module validates such a scenario, runs it, and checks the result. The report's `attack` also has the value that a
-paper's formula predicts (`published`), if there is one.
+`check_instant` rejects settings that a race would ignore. `run_instant` mines the blocks, applies `CHECKERS`, and
+returns the same kind of report as a run of whole nodes, with the network's fields empty. There, node 0 (`ATTACKER`) is
+the pool, and each honest group that has hash power is one more node. `record.blocks[0]` is genesis.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -102,6 +104,7 @@ def check_instant(scenario: Scenario) -> None:
             "(raclette docs write-a-mining-rule)",
         )
     for name, field in Scenario.model_fields.items():
+        # `model_fields_set` has the keys that were given, not defaulted; `alias` is a key's spelling in the file.
         if name in scenario.model_fields_set and name not in (*ACCEPTED_KEYS, "attacker"):
             key = field.alias or name
             hint = "; the number of blocks is attacker.blocks" if key == "stop" else ""
@@ -122,9 +125,10 @@ def check_instant(scenario: Scenario) -> None:
     except RuleError:  # a fault in the mining rule's code, not in a key of the scenario
         raise
     except ConfigError as error:
+        # Turn "config.protocol.KEY: problem", which names a key of a genesis file, into an error at "protocol.KEY".
         path, _, message = str(error).removeprefix("config.").partition(": ")
         raise ScenarioError(path, message) from None
-    check_difficulty_parameters(scenario.protocol.parameters, default_rule="fixed")
+    check_difficulty_parameters(scenario.protocol.parameters, default_rule="fixed")  # the default of `InstantWorld`
     for index, name in enumerate(scenario.checkers):
         if name not in CHECKERS:
             raise ScenarioError(
@@ -152,7 +156,7 @@ def _make_world(scenario: Scenario, seed: int, watcher: RaceRecorder | None = No
 
 
 def run_instant(resolved: Resolved) -> tuple[SimReport, RunRecord]:
-    """Run the race; return its report and the record of its block tree. Raises ConfigError."""
+    """Run a scenario under one seed; return its report and the record of its block tree. Raises ConfigError."""
     scenario, seed = resolved.scenario, resolved.seed
     attacker = scenario.attacker
     recorder = RaceRecorder(seed, attacker.powers, scenario.protocol.name)
@@ -184,7 +188,7 @@ def run_instant(resolved: Resolved) -> tuple[SimReport, RunRecord]:
         state_root="",
         digest=recorder.digest,
         violations=violations,
-        # `sometimes` has the checkers that require an event to occur, and whether it did.
+        # For checkers that demand an event rather than forbid one: whether it occurred.
         sometimes={ATTACKED: not findings[ATTACKED]} if ATTACKED in findings else {},
         transactions=0,
         submitted=0,
@@ -226,6 +230,7 @@ class Race:
         return self._revenue_of([ATTACKER])
 
     def _revenue_of(self, groups: Sequence[int]) -> Fraction:
+        """Return these groups' fraction of the main chain's rewards, or 0 if it pays none. They index `GROUPS`."""
         rewards = self.world.ledger.rewards_of_branch(self.world.head.hash)
         return Fraction(sum(rewards.get(group, 0) for group in groups)) / (sum(rewards.values()) or 1)
 
@@ -273,7 +278,8 @@ class Race:
 def published(attacker: Attacker) -> dict[str, float]:
     """Return the values that published formulas predict for this attacker, by metric name.
 
-    The formulas are equation 8 of Eyal and Sirer 2014, and equation 1 of Rosenfeld 2014.
+    The formulas are equation 8 of Eyal and Sirer 2014, and equation 1 of Rosenfeld 2014. The first assumes a minority
+    attacker, the second one who starts with a block mined in advance. The result is empty if no formula applies.
     """
     from raclette.lab.experiments.double_spend import rosenfeld
     from raclette.lab.experiments.selfish import revenue
@@ -297,7 +303,7 @@ def _common_prefix(race: Race) -> str:
     """Check that no reorganisation is deeper than the attacker's hash power explains.
 
     The limit is the depth that such an attacker overtakes once in 10**9 attempts (`safe_depth`). Above `SHARE_MAX`
-    there is no practical one: a fixed limit applies if the protocol's tolerance is exceeded, and otherwise none.
+    (per mille) that depth is impractical. `PREFIX_BEYOND` then applies if `race.beyond`, and otherwise no limit.
     `CommonPrefix` in `protocols.nakamoto.lab.backbone` is the counterpart for whole nodes.
     """
     share_per_mille = -(-race.attacker.share * 1_000 // MILLION)  # rounded up
@@ -323,6 +329,7 @@ def _chain_quality(race: Race) -> str:
         return ""
     recent = [block for block in race.record.blocks[1:] if block.height > lowest and block.height <= race.height]
     attacker_blocks = sum(1 for block in recent if block.canonical and block.miner == ATTACKER)
+    # Honest blocks count even if stale: their number measures how long the attacker had to mine.
     honest_mined = sum(1 for block in recent if block.miner != ATTACKER)
     limit = most_of_attackers(honest_mined, attacker_share, honest_share)
     if attacker_blocks <= limit:
@@ -337,7 +344,7 @@ def _chain_quality(race: Race) -> str:
 def _fair_share(race: Race) -> str:
     """Check that the attacker's rewards exceed its share by at most `DEVIATIONS` binomial standard deviations."""
     share, height = race.attacker.share, race.height
-    # Both sides of the comparison are in millionths of a block.
+    # A fair miner with share p gets height * p blocks, with variance height * p * (1 - p). In millionths of a block.
     deviation = isqrt(height * share * (MILLION - share))
     if height * (race.revenue * MILLION - share) <= DEVIATIONS * deviation:
         return ""
@@ -347,6 +354,7 @@ def _fair_share(race: Race) -> str:
 
 
 def _double_spend(race: Race) -> str:
+    """Check that the attacker reverted no payment that had the required confirmations."""
     spends = race.spends
     if spends is None or not spends.successes:
         return ""

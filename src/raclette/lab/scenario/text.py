@@ -1,7 +1,13 @@
 """Line numbers of a scenario's keys, and substitution of variables and `--set` values before validation.
 
-`raw` is the parsed TOML of a scenario file, and a *path* names a key in it, such as "faults[2].node". A file may define
-values in `[variables]`, and refer to them as "$name".
+A scenario is a TOML file that describes a simulation. Before the pydantic model `Scenario` validates it:
+
+1. `parse` turns the text into nested dicts and lists, called `raw`.
+2. `with_values` applies overrides, such as `--set stop.seconds=60` on the command line.
+3. `substitute_variables` replaces each value "$name" by that entry of the table `[variables]`, of whatever type.
+
+A *path* names a key, such as "faults[2].node"; `join_path(prefix, parts)` builds one. `ScenarioError(path, message)`
+reports a mistake there ("" for the whole file). Since `raw` has no positions, `find_lines` and `line_of` locate it.
 """
 
 import re
@@ -22,7 +28,7 @@ FILE_BYTES_MAX = 1_048_576
 _PATH_PART = re.compile(r"([^.\[\]]+)|\[(\d+)\]")
 # A line "[table]" or "[[table]]". Group 1 is the second opening bracket, if any, and group 2 the name.
 _HEADER = re.compile(r"\s*\[(\[?)([^\[\]]+)\]\]?\s*(?:#.*)?")
-_KEY = re.compile(r"\s*([A-Za-z0-9_.-]+|\"[^\"]*\")\s*=")
+_KEY = re.compile(r"\s*([A-Za-z0-9_.-]+|\"[^\"]*\")\s*=")  # a line's "key ="; group 1 is the bare or quoted key
 # The top-level keys, as a file spells them.
 KEYS = tuple(field.alias or name for name, field in Scenario.model_fields.items())
 # Keys that exist only with fidelity = "instant" (mining races). Other scenarios may use these names for variables.
@@ -38,7 +44,7 @@ def parse(text: str, file: str) -> dict[str, Any]:
 
 
 def find_lines(text: str) -> dict[str, int]:
-    """Map the path of each table and key to its line, from 1. Keys inside values are not found."""
+    """Map the path of each table and key to its line, from 1. Matches line by line, so misses keys of inline tables."""
     lines: dict[str, int] = {}
     last_indices: dict[str, int] = {}  # for each list of tables, the index of its latest entry
     table = ""
@@ -63,7 +69,7 @@ def line_of(lines: Mapping[str, int], path: str) -> int:
         for key in (path, f"{path}[0]"):  # a list of tables begins at its first entry
             if key in lines:
                 return lines[key]
-        path = path[: max(path.rfind("."), path.rfind("["), 0)]
+        path = path[: max(path.rfind("."), path.rfind("["), 0)]  # drop the last key or index
     return 0
 
 
@@ -72,6 +78,7 @@ def split_path(path: str) -> list[str | int]:
     parts: list[str | int] = []
     for match in _PATH_PART.finditer(path):
         key, index = match.groups()
+        # Digits after a dot are an index too, but digits at the start are a key.
         parts.append(int(index) if index else int(key) if key.isdigit() and parts else key)
     # `finditer` skips malformed text, so check that the parts give the path again, with ".2" written as "[2]".
     if not parts or join_path("", parts) != re.sub(r"\.(\d+)(?=\.|\[|$)", r"[\1]", path):
@@ -84,7 +91,10 @@ def _top_level_keys(fidelity: Any) -> tuple[str, ...]:
 
 
 def with_values(raw: Mapping[str, Any], values: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a copy with `values` set by key path or variable name. Raises ScenarioError for unknown paths only."""
+    """Return a copy with `values` set by key path or variable name. The values are not validated here.
+
+    Raises one ScenarioError for all invalid paths: the first, with the others in its `more`.
+    """
     changed = deepcopy(dict(raw))
     keys = _top_level_keys(values.get("fidelity", raw.get("fidelity")))
     mistakes = []
@@ -108,6 +118,7 @@ def _resolve_path(path: str, keys: tuple[str, ...], raw: Mapping[str, Any]) -> l
         return ["variables", *parts]
     if path in _parameters_of(raw):
         return ["protocol", path]
+    # Nothing matches. The best hint is a table that has this key, such as "stop.seconds" for "seconds".
     names = _flatten_variables(variables)
     nested_matches = [f"{key}.{path}" for key in keys if isinstance(raw.get(key), Mapping) and path in raw[key]]
     suggestion = f'did you mean "{nested_matches[0]}"? ' if nested_matches else ""
@@ -118,7 +129,7 @@ def _resolve_path(path: str, keys: tuple[str, ...], raw: Mapping[str, Any]) -> l
 
 def _parameters_of(raw: Mapping[str, Any]) -> Container[str]:
     """Return the names of the parameters of the scenario's protocol; none if that is unknown."""
-    section = raw.get("protocol", {})
+    section = raw.get("protocol", {})  # a table, or just the name: `protocol = "pbft"`
     protocol = known_protocol(str(section.get("name", DEFAULT_PROTOCOL) if isinstance(section, Mapping) else section))
     return () if protocol is None else protocol.parameters.model_fields
 
@@ -145,7 +156,8 @@ def _set_at_path(tree: dict[str, Any], parts: list[str | int], value: Any, path:
                 path, f"{join_path('', parts[:depth])} is not a {'list' if isinstance(part, int) else 'table'}"
             )
         elif not is_last and not isinstance(container.get(part), (dict, list)):
-            # Expand a shorthand such as `network = "wan"` to `{ model = "wan" }`, so that its value is not lost.
+            # The path continues through a missing key or a scalar, which becomes an empty table. Only a top-level
+            # shorthand keeps its value: `network = "wan"` becomes `{ model = "wan" }`.
             selecting_key = _variant_key(part) if depth == 0 else ""
             container[part] = {selecting_key: container[part]} if selecting_key and part in container else {}
         if is_last:
@@ -155,7 +167,7 @@ def _set_at_path(tree: dict[str, Any], parts: list[str | int], value: Any, path:
 
 
 def _variant_key(key: str) -> str:
-    """Return the key that a string in place of the top-level table `key` sets ("model" for "network"), or ""."""
+    """Return the key that the shorthand for this top-level table sets ("model" for "network"); "" if it has none."""
     field = next(field for name, field in Scenario.model_fields.items() if (field.alias or name) == key)
     kind = field.annotation
     return kind.choice if isinstance(kind, type) and issubclass(kind, Section) else ""
@@ -193,11 +205,11 @@ def _substitute(value: Any, path: str, variables: Mapping[str, Any], used: set[s
             path, f"{quoted(value)} is not defined; accepted are {', '.join(f'${name}' for name in known)}"
         )
     used.add(value[1:])
-    return known[value[1:]]
+    return known[value[1:]]  # replaces the whole string; a "$" in the result is not expanded again
 
 
 def _flatten_variables(variables: Any, prefix: str = "") -> dict[str, Any]:
-    """Return the variables by dotted name."""
+    """Return the variables by dotted name: {"a": {"b": 1}} gives {"a.b": 1}. A non-table gives none."""
     flattened: dict[str, Any] = {}
     for name, value in variables.items() if isinstance(variables, Mapping) else ():
         if isinstance(value, Mapping):

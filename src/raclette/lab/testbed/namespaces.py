@@ -3,8 +3,13 @@
 Needs Linux, root (or CAP_NET_ADMIN and CAP_SYS_ADMIN), `ip` of iproute2 and /dev/net/tun. The only change to the
 machine's own network is one temporary device for the controller.
 
-The *emulator* (`emulator.py`) is a child process that delays and drops the nodes' packets. The *controller* is this
-process, which runs the test; it has the node number `CONTROL`. *Wires* are a network between node processes.
+A testbed runs real node processes on one machine, with the delays and faults of a wide network. Separate namespaces
+keep the kernel from delivering their packets directly, so each packet takes this way:
+
+    sender -> its TUN device -> emulator (delays or drops it) -> receiver's TUN device -> receiver
+
+The *emulator* (`emulator.py`) is a child process. The *controller* is this process, which runs the test. It stays in
+the machine's namespace, and reaches the nodes (numbered from 0) through a device under the special number `CONTROL`.
 """
 
 import asyncio
@@ -31,8 +36,8 @@ if TYPE_CHECKING:
 PREFIX = "rclt"
 # Nodes in one testbed: an address holds the number in two bytes, and each node is a process.
 NODES_MAX = 1_000
-_REPLY_TIMEOUT_S = 20.0
-_NETNS_FOLDER = Path("/run/netns")
+_REPLY_TIMEOUT_S = 20.0  # for each reply of the emulator; then TimeoutError is raised
+_NETNS_FOLDER = Path("/run/netns")  # `ip` keeps a file here for each named namespace
 
 
 class WiresFailed(RacletteError):
@@ -51,7 +56,7 @@ def why_not() -> str:
 
 
 class Namespaces:
-    """`deploy.links.Wires` on emulated network namespaces; created by `open_namespaces`."""
+    """Implements `deploy.links.Wires`, the network between node processes. Use `open_namespaces`, and `close` it."""
 
     name = "namespaces"
     emulates = True  # these wires can delay, drop and block packets
@@ -63,10 +68,10 @@ class Namespaces:
         self._tag = f"{PREFIX}{os.getpid()}"
         # The /16 network depends on the process id, so that concurrent testbeds are unlikely to share addresses.
         self._subnet = f"10.{64 + os.getpid() % 128}"
-        self._emulator: asyncio.subprocess.Process | None = None
+        self._emulator: asyncio.subprocess.Process | None = None  # set between `open` and `close`
 
     def address(self, node: int) -> str:
-        """Return the node's IP address. Each value of the third byte serves 250 nodes."""
+        """Return the node's IP address. Nodes 0 to 249 end in .0.1 to .0.250, node 250 in .1.1, and so on."""
         return f"{self._subnet}.255.254" if node == CONTROL else f"{self._subnet}.{node // 250}.{node % 250 + 1}"
 
     def prefix(self, node: int) -> list[str]:
@@ -95,6 +100,7 @@ class Namespaces:
             "seed": seed,
         }
         try:
+            # The emulator creates the devices in our namespace, and its handles stay valid when they are moved.
             await self._start_emulator(setup)
             await _ip_batch("", [f"netns add {self._namespace(node)}" for node in range(self.nodes)])
             moves = [f"link set {self._device(node)} netns {self._namespace(node)}" for node in range(self.nodes)]
@@ -102,7 +108,7 @@ class Namespaces:
             for node in members:
                 namespace = "" if node == CONTROL else self._namespace(node)
                 await _ip_batch(namespace, self._device_setup(node))
-        except BaseException:
+        except BaseException:  # also on cancellation
             await self.close()
             raise
 
@@ -117,12 +123,13 @@ class Namespaces:
         return lines if node == CONTROL else ["link set lo up", *lines]
 
     async def _start_emulator(self, setup: Mapping[str, Any]) -> None:
+        """Start the emulator, send `setup` as its first request, and wait until it has created the devices."""
         self._emulator = await asyncio.create_subprocess_exec(
             *python_command("-m", "raclette.lab.testbed.emulator"),
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
-            start_new_session=True,
+            start_new_session=True,  # so that Ctrl-C in the terminal does not reach it
         )
         await self._call_emulator(setup)
 
@@ -132,7 +139,7 @@ class Namespaces:
         if emulator is None or emulator.stdin is None or emulator.stdout is None or emulator.stderr is None:
             raise WiresFailed("the network emulator is not running")
         emulator.stdin.write(json.dumps(request).encode() + b"\n")
-        with suppress(ConnectionError):
+        with suppress(ConnectionError):  # a dead emulator is reported below, with its own error
             await emulator.stdin.drain()
         line = await asyncio.wait_for(emulator.stdout.readline(), _REPLY_TIMEOUT_S)
         if not line:
@@ -142,10 +149,11 @@ class Namespaces:
         return answer
 
     async def command(self, words: dict[str, Any]) -> dict[str, Any]:
-        """Execute a command of `Emulator.command` and return the emulator's packet counters."""
+        """Send a request to `Emulator.command`, such as {"do": "count"}; return the emulator's packet counters."""
         return await self._call_emulator(words)
 
     async def close(self) -> None:
+        """Kill the emulator, whose devices vanish with it, and delete the namespaces. Safe after a partial `open`."""
         if self._emulator is not None:
             if self._emulator.returncode is None:
                 self._emulator.kill()
@@ -185,8 +193,8 @@ async def remove_stale() -> None:
 
 
 def network_from_json(data: Mapping[str, Any]) -> NetworkSpec:
-    """Rebuild a `NetworkSpec` from its `dataclasses.asdict` form after JSON encoding."""
-    table = data["table"]
+    """Rebuild, in the emulator's process, the `NetworkSpec` that `Namespaces.open` sent as JSON."""
+    table = data["table"]  # the model's table of regions, if it has one
     if table is not None:
         table = RegionTable(**{key: _lists_to_tuples(value) for key, value in table.items()})
     return NetworkSpec(**{**data, "table": table, "counts": tuple(data["counts"])})

@@ -1,12 +1,15 @@
 """Wrappers that replace an honest engine's mining, to choose the parent block and withhold blocks.
 
+An *engine* is a node's consensus state machine: it takes events and returns *effects* for the node to carry out, such
+as `Seal` (search for a nonce) or `Adopt` (change the head). Methods here append to the `effects` that they are given.
+
 The inner engine receives everything public and behaves as an honest node, except that it does not mine. Withheld blocks
 are validated by the chain but neither adopted nor announced, so the node's status, headers and bodies do not reveal
 them. Once released, the engine receives them like any other block and the node publishes them.
 
-An *engine* is a node's consensus state machine. A *pool* is a coalition of attacking miners, which queues blocks for
-its members to store or *show* (publish). A member acts only on events, so each of several members polls its queue every
-`POLL_NS`. A `RuleEngine` runs a variant of Bitcoin's rules, whose blocks may *reference* stale blocks (uncles).
+`SideMiner` takes over the mining and offers hooks. `PoolMiner` connects those to a `Pool`, the object that a coalition
+of attackers shares: members report blocks to it, and its strategy queues blocks for them to store or *show* (publish).
+The inner engine may be a `RuleEngine`: a variant of Bitcoin's rules, whose blocks may *reference* stale ones (uncles).
 """
 
 from collections.abc import Callable
@@ -35,7 +38,7 @@ from raclette.sim.attacks.hash_ties import HashTies
 from raclette.sim.attacks.pool import Pool
 from raclette.sim.attacks.saved_policy import SavedPolicy
 
-POLL = "nakamoto/pool"
+POLL = "nakamoto/pool"  # a timer that only wakes a member, which reads its queue after every event
 # Longest delay until a pool member learns of another member's block.
 POLL_NS = 20 * MILLISECOND
 _MINING_TIMERS = (MINE, REFRESH)  # at either, the block to mine (the *candidate*) is built anew
@@ -52,8 +55,8 @@ def true_clock(now: int, earliest: int) -> int:
 class SideMiner:
     """An `engine.Engine` around a nakamoto engine. By default it mines on the public head and withholds nothing.
 
-    The wrapper passes on only `payments` from the inner engine's `OptionalMembers`. Its node therefore accepts
-    gossiped forks of any depth.
+    Of the members that an engine may optionally offer its node, only `payments` is forwarded. The node thus learns of
+    no limit on the depth of gossiped forks, and accepts all.
     """
 
     name = "nakamoto"
@@ -63,7 +66,7 @@ class SideMiner:
         """Wrap `engine`, which was made from `setup`. Raises ConfigError."""
         self.inner = engine
         self.chain = setup.chain
-        self.public_head = setup.chain.head.hash
+        self.public_head = setup.chain.head.hash  # the block that the inner engine adopted last
         if isinstance(engine, RuleEngine):
             self._mining = engine.make_mining(setup)
         else:
@@ -71,7 +74,7 @@ class SideMiner:
             self._mining = Mining(setup, parameters, make_rule(parameters, setup.chain.genesis))
         self._may_reference = isinstance(engine, RuleEngine) and engine.rule.references_max > 0
         self._clock = clock
-        self._target = b""  # the hash of the block that is being mined on
+        self._target = b""  # the hash of the block being mined on: `tip()` or its fallback; empty before any event
 
     # Hooks for subclasses
 
@@ -100,14 +103,14 @@ class SideMiner:
         effects: list[Effect] = []
         match event:
             case Sealed(now, header):  # the search has found a nonce
-                block = self._mining.found(header)
+                block = self._mining.found(header)  # None if that candidate has been dropped
                 if block is not None and self.takes(block):
                     self.found(now, block, effects)
             case TimerFired(now, name) if name in _MINING_TIMERS:
                 effects += self._mine(now)
             case Pending(now):  # transactions are waiting
                 effects += self._mining.on_pending(now)
-            case BlockReceived(_, None, block, _) if self.is_secret(block):  # no peer: it comes from this node
+            case BlockReceived(_, None, block, _) if self.is_secret(block):  # no peer: read from our own store
                 pass
             case _:
                 self.follow(event, effects)
@@ -118,7 +121,7 @@ class SideMiner:
         return tuple(effects)
 
     def follow(self, event: Event, effects: list[Effect]) -> None:
-        """Pass an event to the inner engine and drop its mining effects."""
+        """Pass an event to the inner engine, keep its effects except those of mining, and report blocks to `heard`."""
         previous_head = self.public_head
         for effect in self.inner.handle(event):
             match effect:
@@ -150,7 +153,7 @@ class SideMiner:
             if self.chain.header(block.parent_hash) is None:
                 return False
             try:
-                self.chain.check(block)
+                self.chain.check(block)  # validates and stores it, without changing the head
             except UnknownParent:
                 return False
         return True
@@ -171,6 +174,7 @@ class SideMiner:
         head = self.chain.header(self._target)
         if head is None:
             return []
+        # A timestamp, in whole seconds, must exceed the median of the preceding blocks' timestamps.
         earliest = (median_time_past(head, self.chain.header) + 1) * SECOND
         return self._mining.start(self._clock(now, earliest), head)
 
@@ -206,7 +210,7 @@ class SideMiner:
 
 
 class PoolMiner(SideMiner):
-    """Member number `member` of a pool; `polls` if it is one of several."""
+    """Member number `member` of a pool; set `polls` if there are others, which fill its queue between its events."""
 
     def __init__(
         self,
@@ -223,8 +227,9 @@ class PoolMiner(SideMiner):
         self._member = member
         self._polls = polls
         self._tasks = pool.join(member, setup.chain.head)  # this member's queue of blocks
-        self._now = 0
-        # If block hashes decide ties, the policy must be able to ask how the pool's blocks would fare in one.
+        self._now = 0  # the time of the current event, for `_would_win`
+        # A `SavedPolicy` is a precomputed strategy. If it depends on how block hashes would decide a tie, give it the
+        # callback `luck`, which returns the pool's prospects in one.
         if isinstance(engine, RuleEngine) and isinstance(pool.strategy, SavedPolicy) and pool.strategy.reads_hashes:
             pool.strategy.luck = partial(pool.luck, HashTies(engine.rule))
 
@@ -252,7 +257,7 @@ class PoolMiner(SideMiner):
 
     def heard(self, block_hash: bytes) -> None:
         """Report the block to the pool, after its unreported ancestors."""
-        unreported: list[Header] = []
+        unreported: list[Header] = []  # newest first
         header = None if self.pool.knows(block_hash) else self.chain.header(block_hash)
         # The pool keeps its own tree of recent blocks, whose root is at the height `lowest`.
         while header is not None and header.number > self.pool.lowest:
@@ -261,7 +266,7 @@ class PoolMiner(SideMiner):
         if unreported and not self.pool.knows(unreported[-1].parent_hash):
             # The branch forks below the pool's tree. That matters only if it has become the public chain.
             if block_hash == self.public_head:
-                self.pool.start_over(unreported[0])
+                self.pool.start_over(unreported[0])  # abandons the pool's branch, if this head is high enough
             return
         for header in reversed(unreported):
             self.pool.hear(header)

@@ -1,8 +1,14 @@
 """Protocol-independent invariants around an engine. They apply to honest replicas only.
 
-A protocol's adapter lists those that apply to it, and the simulation calls their hooks (see `Checker`). A replica's
-`number` identifies its key, and its `place` is its index in the simulation. A *claim* is a signature with its author
-and the signed digest. A *seat* is a unit of voting weight. `world.liars` are the numbers of the Byzantine replicas.
+An *engine* is a replica's consensus state machine, which turns events into effects. Each protocol selects the checkers
+that apply to it. The simulation (`replica.world`) calls their hooks, which raise `Violation(invariant, detail, node)`:
+
+- `finalized` and `said`, when an honest replica finalises a block or sends a message.
+- `after`, for each event of any replica. This hook must therefore skip Byzantine ones itself.
+
+A replica's `place` is its index in the simulation, and its `number` that of its key in `world.ids`. They differ only
+if two replicas share a key in order to equivocate. `world.liars` are the numbers of the Byzantine replicas.
+A *claim* is an unverified (author, digest, signature). A *seat* is a unit of voting weight.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Set
@@ -41,7 +47,7 @@ def adopted(effects: tuple[Effect, ...]) -> bytes:
 
 def members_after(chain: ChainView, block_hash: bytes) -> tuple[Member, ...] | None:
     """Return the validators and their stakes after a block, bypassing a node's cache; None if the state is pruned."""
-    if not isinstance(chain, Chain):
+    if not isinstance(chain, Chain):  # only a whole node's chain has a ledger state to read
         return chain.members(block_hash)
     state = chain.state_or_none(block_hash)
     if state is None:
@@ -135,13 +141,16 @@ class Certificates(Checker):
             claims = replica.engine.check_certificate(header, certificate)
         except InvalidCertificate as fault:
             raise Violation("certificates", f"{what} has no valid certificate: {fault}", replica.number) from fault
-        # A lottery proof is a claim, but not a vote.
+        # Claims of another length are lottery (VRF) proofs, not votes. `signers_of` raises for an invalid signature.
         signers = signers_of(replica, [claim for claim in claims if len(claim.signature) == SIGNATURE_BYTES], what)
         if self.weigh(replica, header, certificate, signers):
             self.right.add((header.hash, certificate))
 
     def weigh(self, replica: Replica, header: Header, certificate: bytes, signers: Set[bytes]) -> bool:
-        """Raise Violation unless the signers suffice. Return False if the state with their weights is pruned."""
+        """Raise Violation unless the signers suffice. Return whether they could be weighed.
+
+        An override that reads weights from the state returns False if that is pruned: the check passes, uncached.
+        """
         require_signers(replica, signers, f"final block {header.number}", lies=self._lies)
         return True
 
@@ -165,6 +174,7 @@ class SignedBlock(Checker):
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         if not certificate:
             return  # a descendant's certificate covers the block
+        # The block that each signature is for. Skipped below: None (no honest vote had this digest) and b"" (no block).
         voted = [
             self._signed.get(claim.digest) for claim in replica.engine.check_certificate(block.header, certificate)
         ]
@@ -198,7 +208,7 @@ class Innocence(Checker):
 class Evidence(Checker):
     """Invariant: evidence decodes, has valid signatures, convicts no honest replica, and leads to a ban."""
 
-    # Reasons of accusations that must carry evidence.
+    # Set by subclasses: values of `Accuse.reason` that must come with evidence. Others are checked only if they do.
     proven_reasons: tuple[str, ...] = ()
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
@@ -219,6 +229,7 @@ class Evidence(Checker):
             raise Violation("evidence", f"{effect.reason}: {fault}", replica.number) from fault
         if not all(world.signatures.holds(claim) for claim in claims):
             raise Violation("evidence", f"{effect.reason}: a signature is false", replica.number)
+        # Evidence convicts the author of its first signature; None if that key belongs to no replica.
         culprit = world.ids.index(claims[0].author) if claims[0].author in world.ids else None
         if culprit is not None and culprit not in world.liars:
             raise Violation("evidence", f"honest replica {culprit} is convicted of {effect.reason}", replica.number)
@@ -244,10 +255,11 @@ class Memory(Checker):
 
 
 class VoteLog(NamedTuple):
-    """The votes of which a node must keep evidence if they conflict.
+    """Tells a checker how to read a protocol's votes, to test that a node keeps evidence of conflicting ones.
 
     `vote_in(engine, message)` returns the vote that the engine must log, or None; it has a `kind`, `view`, `height`,
-    `sender` and `block_hash`. `place_of(engine, evidence)` returns the first four of these for stored evidence.
+    `sender` and `block_hash`. `place_of(engine, evidence)` returns the first four of these for stored evidence,
+    which identify the double vote that it proves (unrelated to a replica's `place`).
     """
 
     vote_in: Callable[[Any, Message], Any]
@@ -255,7 +267,7 @@ class VoteLog(NamedTuple):
 
 
 class OnNodes(NamedTuple):
-    """The part of a protocol's invariants that runs of whole nodes check by default.
+    """The part of a protocol's invariants that runs of whole nodes, rather than bare engines, check by default.
 
     A protocol exports it as `ON_NODES` in its `lab.invariants`. The checkers named below are in `sim.checkers`.
     """
@@ -265,8 +277,8 @@ class OnNodes(NamedTuple):
     # The rule of the checker `certificates`; by default a quorum of the genesis committee.
     certificates: Callable[[], Certificates] | None = None
     sizes: Sizes | None = None  # for the checker `memory`
-    # Returns the limit of `bounded-views` for (parsed parameters, committee's seats, ns that a network needs to
-    # recover).
+    # Returns the limit on views for the checker `bounded-views`. Its arguments are the protocol's parsed parameters,
+    # the committee's number of seats, and the time (ns) that the network needs to recover.
     views_max: Callable[[Any, int, int], int] | None = None
     vote_log: VoteLog | None = None  # for the checker `evidence`
     batches: bool = False  # True if nodes delay blocks under load; for the checker `batching`

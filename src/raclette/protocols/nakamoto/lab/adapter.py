@@ -1,8 +1,12 @@
 """Adapter that describes proof of work to the hunt (randomised testing with faults): parameters and checkers.
 
-The base class documents the hooks, and spec/nakamoto.md the parameters. A *schedule* lists the faults of one run in a
-*world*, a simulated network of engines. The world is *healed* when the faults have ended, and must then *settle*: its
-running honest replicas (`alive`) agree on a head and have executed all transactions.
+The hunt knows no protocol, so it calls these hooks. One run takes place in a *world*, a simulated network of replicas:
+
+1. `draw_parameters` picks settings (see spec/nakamoto.md), which other hooks get as `drawn`; `parameters` adds to them.
+2. The faults of the run's *schedule* happen, while `checkers` watch the invariants.
+3. The world is *healed*: the faults end. Within `patience_ms` it must *settle*, which `unsettled` tests: its running
+   honest replicas (`world.alive`) agree on a head and have executed all transactions.
+4. `finish` checks the agreed chain. `tally` counts what happened at all honest replicas (`world.replicas`).
 """
 
 from collections.abc import Mapping, Sequence
@@ -26,7 +30,7 @@ from raclette.sim.harness.invariants import FinalityKept
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
 _STREAM_PLAN = 155  # selects the sequence of random numbers for `plan`
-INITIAL_DIFFICULTY = 1 << 20
+INITIAL_DIFFICULTY = 1 << 20  # expected hashes per block; mining is only simulated
 # Block intervals in the unit of time by which the hunt scales its faults.
 BLOCKS_PER_UNIT = 3
 # Block intervals within which a healed world must settle. A tie between two branches ends with the first block that the
@@ -42,7 +46,7 @@ DEFAULTS: Mapping[str, Any] = {
     "finality_depth": 0,
     "future_limit_s": 15,
 }
-# Unusual values of parameters with which a small world still makes progress.
+# Unusual values that `hunt.parameters` tries besides the ordinary draws. A small world must make progress with each.
 ODD_VALUES: Mapping[str, Sequence[Any]] = {
     "fork_choice": ("heaviest", "ghost"),
     "difficulty_rule": ("fixed", "asert", "rising", "ema", "rising-ema"),
@@ -66,15 +70,15 @@ class Nakamoto(Adapter):
     """The hunt's adapter for proof of work."""
 
     protocol = "nakamoto"
-    # The kinds of messages that the network may lose selectively, and those of them that belong to a round.
+    # The kinds of messages that the network may lose selectively, and those of them that are steps of consensus.
     kinds = ("block", "sync")
     phases = ("block",)
-    adversary = NakamotoAdversary
-    plans: Mapping[str, MakePlan] = MappingProxyType({"stockpile": Stockpile})  # stateful attacks, by name
-    seals = True  # blocks are mined
+    adversary = NakamotoAdversary  # controls the Byzantine replicas
+    plans: Mapping[str, MakePlan] = MappingProxyType({"stockpile": Stockpile})  # stateful attacks; not for `plan`
+    seals = True  # blocks are mined, so replicas keep all of them on disk and repeat their `greeting`
     odd_values = ODD_VALUES
-    expected = ("forks", "reorganisations")  # counters of `tally` that a full hunt must raise
-    # Settings of the test on long competing branches.
+    expected = ("forks", "reorganisations")  # counters of `tally` that a full hunt must see above 0
+    # Settings of the test on long competing branches: each grows to `height`, and `announce` publishes a block.
     mined_chain = MinedChain(
         height=1_300,
         parameters={"block_interval_s": 1, "half_life_s": 60},
@@ -109,7 +113,7 @@ class Nakamoto(Adapter):
         return drawn
 
     def plan(self, schedule: EngineSchedule) -> EngineSchedule:
-        """Replace some of the random schedules by hand-made ones."""
+        """Return the schedule, or for some seeds a hand-made one that cuts a miner off for long, to test finality."""
         return planned(schedule, Random(schedule.seed, _STREAM_PLAN))
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
@@ -119,18 +123,18 @@ class Nakamoto(Adapter):
         return int(drawn["block_interval_s"]) * 1_000 * BLOCKS_PER_UNIT
 
     def power(self, parameters: Mapping[str, Any], nodes: int) -> Sequence[int]:
-        """Return each replica's hashes per second."""
+        """Return each replica's hashes per second: equal shares that together find one block per interval."""
         return [max(1, parameters["initial_difficulty"] // parameters["block_interval_s"] // nodes)] * nodes
 
     def checkers(self) -> list[Checker]:
         return [FinalityKept(), Timestamps(), Difficulty(), ForkChoice(), Finality()]
 
     def round_of(self, message: Message) -> int | None:
-        """Use the height as the round."""
+        """Use the height as the round, for partitions that apply to certain rounds. None passes all of them."""
         return message.header.number if isinstance(message, BlockAnnouncement) else None
 
     def greeting(self, replica: Replica) -> Message | None:
-        """Return the replica's head as a message that stands in for block sync; None for a Byzantine replica."""
+        """Return the head's announcement, sent periodically in place of sync; None at genesis or if Byzantine."""
         block = replica.chain.block(replica.chain.head.hash)
         if block is None or not block.number or not replica.honest:
             return None
@@ -158,7 +162,7 @@ class Nakamoto(Adapter):
             world.submit(b"nudge %d" % world.elapsed_ms)
 
     def promised(self, conditions: Conditions, random: Random) -> Conditions:
-        """Limit message delays to a quarter of the block interval, so that branches converge."""
+        """Return conditions under which progress is promised: delays of at most a quarter of the block interval."""
         return replace(conditions, hop_ms=min(conditions.hop_ms, 250 * int(conditions.parameters["block_interval_s"])))
 
     def patience_ms(self, world: EngineWorld) -> int:
@@ -166,7 +170,7 @@ class Nakamoto(Adapter):
 
     def finish(self, world: EngineWorld) -> None:
         """Check that the agreed chain holds only submitted transactions, each once."""
-        for replica in world.alive[:1]:
+        for replica in world.alive[:1]:  # the world has settled, so one replica stands for all
             seen: set[bytes] = set()
             header = replica.chain.head
             while header.number:
@@ -193,4 +197,4 @@ class Nakamoto(Adapter):
         }
 
 
-ADAPTER = Nakamoto
+ADAPTER = Nakamoto  # the name under which the hunt finds this class

@@ -1,8 +1,12 @@
 """Simulation for the experiment `ballot-quorum`: a `ballot` network with periodic partitions and double spenders.
 
-Byzantine nodes (*liars*) vote twice, and send two transactions with one nonce to different sides. A double spend
-succeeds if an honest node had one of them with the required confirmations and the surviving chain has the other. A
-`raw` is an encoded, signed transaction.
+In `ballot`, miners propose blocks and stakeholders elect one with a `quorum` of their weight. A low quorum lets both
+sides of a partition go on, and one side's blocks are later reverted. `Spenders(config_of(...), ...).measure()` counts
+how often that cheats a merchant.
+
+Byzantine nodes (*liars*) vote twice. Each also signs pairs of payments with one nonce, of which a chain can hold only
+one, and sends them to different sides. Such a double spend succeeds if an honest node had either payment with the
+required confirmations, and the surviving chain has the other. A `raw` is an encoded, signed transaction.
 """
 
 from dataclasses import dataclass, field
@@ -30,7 +34,7 @@ PERIOD_NS, PARTITION_NS, FIRST_PARTITION_NS = 60 * SECOND, 30 * SECOND, 20 * SEC
 DOUBLE_SPEND_EVERY_NS, PAY_EVERY_NS = 10 * SECOND, 15 * SECOND
 # Seconds of virtual time for which there are partitions and payments, for each block that is asked for.
 SECONDS_PER_BLOCK = 8
-# All other checkers check safety.
+# Prefixes of the names of checkers whose violations count as `stalled`; all others count as `broken`.
 LIVENESS_CHECKERS = ("liveness", "progress")
 # Ids of two independent sequences of random numbers, for the partitions and the payments.
 _STREAM_PARTS, _STREAM_PAYMENTS = 901, 902
@@ -52,8 +56,8 @@ class RunResult:
     after n confirmations. `broken` lists safety violations, `stalled` liveness violations.
 
     `deepest` is the most blocks that one reorganisation removed. `attempted` counts the double spends with a
-    transaction on the surviving chain. `convicted` is the most pieces of evidence at one node. `minutes` is virtual
-    time.
+    transaction on the surviving chain. `convicted` is the most proofs of misbehaviour that one node holds. `minutes` is
+    the run's virtual time.
     """
 
     blocks: int
@@ -83,7 +87,7 @@ def config_of(
         small = tuple(sorted(random.sample(range(nodes), apart)))
         rest = tuple(node for node in range(nodes) if node not in small)
         cuts.append(Partition(at=start, groups=(small, rest), lasting=PARTITION_NS))
-    # Liars have middle stakes, neither negligible nor decisive.
+    # Stakes (`balances`) rise with the node's number, so liars from the middle are neither negligible nor decisive.
     first_liar = (nodes - liars) // 2
     return SimConfig(
         protocol="ballot",
@@ -93,18 +97,21 @@ def config_of(
         parameters={"quorum": f"{quorum.numerator}/{quorum.denominator}", **version_1},
         accounts=nodes,
         balances=tuple(SAMPLE_BALANCE * (1 + index) for index in range(nodes)),
-        workload=Workload(count=0),
+        workload=Workload(count=0),  # `Spenders` submits all transactions itself
         faults=tuple(cuts),
         liars={node: LiarSpec.of("equivocate") for node in range(first_liar, first_liar + liars)},
         duration=duration_ns,
-        blocks=blocks,
+        blocks=blocks,  # the run goes on after `duration` until it has this height, or reaches `limit`
         limit=4 * HOUR,
         beyond=True,  # declares that the liars may exceed what the protocol tolerates
     )
 
 
 class Spenders(Simulation):
-    """A simulation with double-spending clients. Merchants deliver at the depths `confirmations`."""
+    """A simulation with double-spending clients. One run judges each number of `confirmations` separately.
+
+    The base class provides `config`, `genesis`, `run` and `world`: the event queue, with a `Host` for each node.
+    """
 
     def __init__(self, config: SimConfig, confirmations: tuple[int, ...]) -> None:
         self.confirmations = confirmations
@@ -112,26 +119,27 @@ class Spenders(Simulation):
         self._signed_transactions: set[bytes] = set()
         self._spend_by_raw: dict[bytes, DoubleSpend] = {}
         self._adopted: dict[bytes, int] = {}  # hash -> height, of every block that an honest node adopted
-        self._deepest = 0
+        self._deepest = 0  # the most blocks that an honest node reverted at once
         super().__init__(config)
         self._decode_raw = ledger_of(self.genesis).decode
-        self.world.observers.append(self)
+        self.world.observers.append(self)  # the world then calls `observe` with each notice of a node
         self._schedule_payments()
 
     def _sent(self, raw: bytes) -> bool:
-        """Return whether a client signed this transaction, so that the checkers do not take it for a forgery."""
+        """Extend the base class's test for clients' transactions, so that checkers do not take ours for forgeries."""
         return raw in self._signed_transactions or super()._sent(raw)
 
     # --- payments -------------------------------------------------------------------------------------------------
 
     def _schedule_payments(self) -> None:
+        """Schedule the whole run's payments. Node i pays from sample account i, starting at 1 + i / 4 seconds."""
         config, random = self.config, Random(self.config.seed, _STREAM_PAYMENTS)
         for node in range(config.nodes):
             is_liar = node in config.liars
             period = DOUBLE_SPEND_EVERY_NS if is_liar else PAY_EVERY_NS
             for nonce, time in enumerate(range(SECOND + node * SECOND // 4, config.duration, period)):
                 others = [other for other in range(config.nodes) if other != node]
-                merchant, friend = random.sample(others, 2)
+                merchant, friend = random.sample(others, 2)  # two payees; an honest node pays only the first
                 raws = [self._payment(node, nonce, receiver) for receiver in (merchant, friend)]
                 if is_liar:
                     self._schedule_double_spend(time, (merchant, friend), (raws[0], raws[1]), random)
@@ -153,7 +161,7 @@ class Spenders(Simulation):
     def _schedule_double_spend(
         self, time: int, entry_nodes: tuple[int, int], raws: tuple[bytes, bytes], random: Random
     ) -> None:
-        """Schedule a double spend, across the partition if there is one."""
+        """Schedule one payment at each of `entry_nodes`, or during a partition at a random node of each side."""
         partitions = [fault for fault in self.config.faults if isinstance(fault, Partition)]
         active = [fault for fault in partitions if fault.at <= time < fault.at + fault.lasting]
         if active:
@@ -173,10 +181,10 @@ class Spenders(Simulation):
         node, raw = submission
         try:
             self.world.submit(node, self._decode_raw(raw))
-        except Refused:
+        except Refused:  # for example if the node has the rival payment already; there is no retry
             return
 
-    # --- what became of them --------------------------------------------------------------------------------------
+    # --- outcome of payments --------------------------------------------------------------------------------------
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         """Record the blocks that honest nodes adopt, and the payments that these confirm."""
@@ -188,7 +196,7 @@ class Spenders(Simulation):
             self._adopted[header.hash] = header.number
         lowest = min((header.number for header in notice.added), default=0)
         for confirmations in self.confirmations:
-            # These heights may have reached that depth through the new blocks. The head itself has one confirmation.
+            # Block h gets its n-th confirmation from block h + n - 1. Visit each h for which that block is new.
             for number in range(max(1, lowest - confirmations + 1), view.head.number - confirmations + 2):
                 self._record_confirmed(view.canonical(number), confirmations, host)
 
