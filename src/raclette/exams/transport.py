@@ -1,11 +1,14 @@
 """Conformance tests of a transport. Every transport must pass `check_transport(make, address_of)`.
 
-`make(index, limits)` returns a fresh transport that can reach the others from `make`, and `address_of(transport)` its
-address once it has started.
+A *transport* carries *frames* (byte strings) between authenticated peers. Each check links two transports, Alice and
+Bob, in real time, and watches their callbacks through the `Listener`s `at_alice` and `at_bob`.
 
-A *transport* carries *frames* (byte strings) between authenticated peers. Each link has three *lanes*, bounded queues
-of which the one with the lower number is sent first. A frame's *service* says whether it is for the node or the
-tracker (peer discovery). `want` dials a peer and keeps the link up. A peer is *up* while it is linked.
+`make(index, limits)` returns a fresh, unstarted transport (0 for Alice, 1 for Bob) that can reach the other one.
+`address_of(transport)` returns its address once it has started.
+
+- Each link has three *lanes*: bounded send queues, served in the order CONSENSUS (0), BLOCKS (1), TRANSACTIONS (2).
+- A frame's *service* says whether it is for the node (the default) or the tracker (peer discovery).
+- A peer is *up* while it is linked. `want` dials a peer, and dials again whenever the link is lost.
 """
 
 import asyncio
@@ -24,14 +27,14 @@ TIMEOUT_SECONDS = 20.0
 
 
 class Listener:
-    """A handler that records all callbacks and lets a test wait for a condition."""
+    """A `TransportHandler` that records callbacks, checks their order, and lets a test wait for a condition."""
 
     def __init__(self) -> None:
-        self.up: dict[bytes, PeerHello] = {}
+        self.up: dict[bytes, PeerHello] = {}  # by node id: how each linked peer introduced itself
         self.downs: list[tuple[bytes, str]] = []  # (peer, reason), as in `faults`
         self.frames: list[tuple[bytes, Service, Lane, bytes]] = []  # (peer, service, lane, frame)
         self.faults: list[tuple[bytes, str]] = []
-        self._changed = asyncio.Event()
+        self._changed = asyncio.Event()  # set by each callback, so that `until` tests its condition again
 
     def on_up(self, hello: PeerHello) -> None:
         """Record a new connection."""
@@ -56,7 +59,7 @@ class Listener:
         self._changed.set()
 
     def on_fault(self, peer: bytes, reason: str) -> None:
-        """Record a peer's fault."""
+        """Record that a peer has violated the transport's protocol."""
         self.faults.append((peer, reason))
         self._changed.set()
 
@@ -132,7 +135,7 @@ async def _check_a_lower_lane_overtakes(
 ) -> None:
     alice, _, bob, at_bob = await _start_linked_pair(make, address_of, TransportLimits())
     flood = 2_000
-    # Bob stops reading from the link while Alice queues her frames.
+    # Bob stops reading. Nothing is awaited until the vote is queued, so Alice cannot start to send the flood first.
     bob.pause(alice.node_id)
     for _ in range(flood):
         alice.send((bob.node_id,), Lane.TRANSACTIONS, bytes(2_000), "transactions")
@@ -148,8 +151,9 @@ async def _check_a_lower_lane_overtakes(
 async def _check_a_full_lane_drops(
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]
 ) -> None:
-    limits = TransportLimits(lane_frames_max=(10, 10, 10))
+    limits = TransportLimits(lane_frames_max=(10, 10, 10))  # the capacity of each lane
     alice, _, bob, at_bob = await _start_linked_pair(make, address_of, limits)
+    # `send` only queues, and nothing is awaited here: 10 frames fill the lane of Alice's only link, and 15 are dropped.
     for number in range(25):
         alice.send((bob.node_id,), Lane.BLOCKS, bytes([number]), "test")
     _expect(alice.links()[0].dropped == 15, "a full lane drops and counts what does not fit")
@@ -185,7 +189,7 @@ async def _check_a_banned_peer_stays_away(
     await at_bob.until(lambda: len(at_bob.downs) == 1, "a banned peer goes down")
     await at_alice.until(lambda: bob.node_id not in at_alice.up, "a banned peer notices that its link is down")
     await at_bob.until(lambda: alice.node_id in at_bob.up, "a ban ends")
-    _expect(loop.time() - banned_at >= 0.49, "a ban lasts as long as was said")
+    _expect(loop.time() - banned_at >= 0.49, "a ban lasts as long as was said")  # 0.5 s, less a margin
     await alice.stop()
     await bob.stop()
 
@@ -193,6 +197,7 @@ async def _check_a_banned_peer_stays_away(
 async def _check_both_dial_one_link(
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]
 ) -> None:
+    """Two peers that dial each other at once must keep one connection, without a lost frame or an `on_down`."""
     alice, bob = make(0, TransportLimits()), make(1, TransportLimits())
     at_alice, at_bob = Listener(), Listener()
     await alice.start(at_alice)
@@ -204,7 +209,7 @@ async def _check_both_dial_one_link(
     for number in range(100):
         alice.send((bob.node_id,), Lane.BLOCKS, bytes([number]), "test")
         bob.send((alice.node_id,), Lane.BLOCKS, bytes([number]), "test")
-        await asyncio.sleep(0)
+        await asyncio.sleep(0)  # lets the transports run, so that traffic may overlap the closing of a duplicate
     await at_bob.until(lambda: len(at_bob.frames) == 100, "nothing is lost when both dial")
     await at_alice.until(lambda: len(at_alice.frames) == 100, "nothing is lost in the opposite direction")
     _expect(len(alice.links()) == len(bob.links()) == 1, "one link per pair")

@@ -1,18 +1,19 @@
 """How long a message takes: latency and bandwidth between two nodes.
 
-`Lan` is one switch: a fixed latency. `Regions` is the Internet as six regions, with the tables of SimBlock (Aoki et
-al. 2019): latency is Pareto distributed, scale = mean - 5 ms and shape = 0.2 * mean in
-milliseconds, plus 10 ms a message; a link is as fast as the sender's upload or the receiver's download, whichever is
-less. Every delay is drawn in integers (see `fixed_point`). The same class takes tables of your own; with `fixed`
-latencies a message takes exactly the figure of the table.
+A *frame* (encoded message) takes a transfer time, which depends on its size, plus a random delay. The models keep no
+random state: callers such as `network.py` pass a *draw*, a uniform 64-bit number. `make_model` builds one of two:
 
-Both have two settings. `ports`: with "both" a node has a sending and a receiving port (see `ports`); with "sender" a
-frame occupies only its sender, at the rate of the link. `delays`: with "per-link" a link keeps a random delay for a
-period; with "per-message" each frame draws its own, and on an ordered link one slow draw then delays the frames behind
-it, so that latency grows with traffic.
+- `Lan` gives all pairs of nodes the same latency, uniform jitter and bandwidth. It also serves "wan" and "constant".
+- `Regions` looks them up in a `RegionTable`, such as SimBlock's six regions of the Internet (Aoki et al. 2019). Unless
+  the table is `fixed`, latency is Pareto distributed, with scale = mean - 5 and shape = mean / 5, for a mean in ms.
 
-`network.py` applies these models to each *frame* (encoded message). A *draw* is a uniform 64-bit random number, and a
-link's *key* is the seed of its draws.
+A *link* leads from one node to another. A *port* is a node's upload or download capacity, which all its links share.
+Both models only store the following two settings; the functions named here apply them:
+
+- `ports` (`port_rates`, `transfer_times`): with "both", a frame occupies a sending and a receiving port. With "sender",
+  it occupies only its sender, at the rate of the link.
+- `delays` (`delay_period`, `delay_number`): with "per-link", a link keeps one draw for a period. With "per-message",
+  each frame has its own. On an ordered link a slow frame then holds up those behind it, so latency grows with traffic.
 """
 
 import json
@@ -28,10 +29,11 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim import fixed_point
 
-# Quantiles kept of each distribution of delays; the draws below the lowest one (the long tail) are computed exactly.
+# A draw's top `QUANTILE_BITS` bits index a table of Pareto delays. Small draws give long delays, so index 0 covers the
+# whole long tail, which one value cannot represent; those delays are computed from the full draw.
 QUANTILE_BITS = 12
 _TAIL_SHIFT = 64 - QUANTILE_BITS
-_STREAM_REGIONS = 1
+_STREAM_REGIONS = 1  # selects the seed's random stream for placing nodes in regions
 # SimBlock's scale of the Pareto law is this much below the mean latency.
 PARETO_OFFSET_MS = 5
 Milliseconds: TypeAlias = int | Fraction
@@ -42,7 +44,7 @@ PORTS, DELAYS = ("both", "sender"), ("per-link", "per-message")
 # uniform jitter to the mean, and under 3 % to the shortest latency of `internet-2019`.
 PARETO_PERIOD_NS = 250 * MILLISECOND
 JITTERS_PER_PERIOD = 8
-# The periods of a link are shifted by the bits of its key above this one, so that links do not change together.
+# `delay_number` offsets a link's periods by `key >> PHASE_SHIFT` ns, so that links do not change their delays together.
 PHASE_SHIFT = 24
 
 
@@ -81,7 +83,7 @@ class Lan:
         check_choice("delays", self.delays, DELAYS)
 
     def delay(self, sender: int, receiver: int, draw: int) -> int:
-        return self.latency + (draw * self.jitter >> 64)
+        return self.latency + (draw * self.jitter >> 64)  # draw / 2**64 is uniform in [0, 1)
 
     def bandwidth(self, sender: int, receiver: int) -> int:
         return self.bits_per_s
@@ -151,7 +153,7 @@ def internet_2019() -> RegionTable:
 
 
 def assign_regions(nodes: int, share: Sequence[int], seed: int) -> list[int]:
-    """Return a region for each node: cumulative shares are rounded, then the nodes are shuffled."""
+    """Return a random region for each node, in proportion to `share`. Rounding running totals keeps the sum exact."""
     total = sum(share)
     regions: list[int] = []
     cumulative = 0
@@ -163,7 +165,7 @@ def assign_regions(nodes: int, share: Sequence[int], seed: int) -> list[int]:
 
 
 class Regions:
-    """Nodes spread over regions."""
+    """A `NetworkModel` in which latency and bandwidth depend on the regions of sender and receiver."""
 
     def __init__(
         self, places: Sequence[int], table: RegionTable, ports: str = "both", delays: str = "per-link"
@@ -180,7 +182,7 @@ class Regions:
         self.table = table
         self.ports = ports
         self.delays = delays
-        self.overhead = int(table.overhead_ms * MILLISECOND)
+        self.overhead = int(table.overhead_ms * MILLISECOND)  # ns, added to every delay
 
     def delay(self, sender: int, receiver: int, draw: int) -> int:
         mean = self.table.latency_ms[self.places[sender]][self.places[receiver]]
@@ -212,7 +214,8 @@ def port_rates(model: NetworkModel, node: int) -> tuple[int, int]:
 def transfer_times(size: int, link: int, upload: int, download: int) -> tuple[int, int, int]:
     """Return the nanoseconds that `size` bytes take at the sender, at the receiving port, and over an idle path.
 
-    The rates are in bits per second, as `NetworkModel.bandwidth` and `port_rates` give them.
+    The rates are in bits per second: `link` from `NetworkModel.bandwidth` (0: unlimited), the others from `port_rates`
+    (0: no port). The stages overlap, so an idle path takes as long as the slowest of link and ports, not their sum.
     """
     bit_nanoseconds = size * 8 * SECOND
     path = bit_nanoseconds // link if link else 0
@@ -234,7 +237,7 @@ def delay_period(model: NetworkModel) -> int:
 def delay_number(key: int, period: int, start: int, number: int) -> int:
     """Return the index of the draw that delays a link's frame `number`, whose first bit leaves at `start`.
 
-    All frames of one `period` share a draw; with period 0 each has its own.
+    `key` is the seed of the link's sequence of draws. Frames within one `period` (ns) share a draw; with 0, none do.
     """
     return (start + (key >> PHASE_SHIFT)) // period if period else number
 
@@ -272,7 +275,7 @@ def make_model(which: str | NetworkSpec, nodes: int, seed: int) -> NetworkModel:
         return Lan(ports=spec.ports, delays=spec.delays)
     if spec.name == "wan":
         return Lan(WAN_LATENCY, WAN_BITS_PER_S, WAN_JITTER, spec.ports, spec.delays)
-    if spec.name == "constant" and spec is which:  # the name alone is not enough
+    if spec.name == "constant" and spec is which:  # the caller must have passed a spec, which has the figures
         return Lan(spec.latency, spec.bits_per_s, spec.jitter, spec.ports, spec.delays)
     table = internet_2019() if spec.name == "internet-2019" else spec.table if spec.name == "regions" else None
     if table is None:

@@ -1,9 +1,12 @@
 """The simulated network (*world*) in which the conformance tests (*exam*) run consensus engines.
 
-By default, messages arrive in order after 1 ms, and *seals* (proofs of work) are really computed. A *replica* is one
-engine with its chain, and its *place* is its index in the world. Each replica records its events and effects, which the
-checks then inspect or replay. A `LightChain` stores blocks but executes no transactions. The inherited
-`at(delay, action)` schedules an action `delay` ns from now.
+An engine is a state machine that turns events into *effects*: messages, timers, block requests and mining. The world
+carries these out in virtual time. A check builds an `ExamWorld`, calls `run` (or `begin`, to advance the time itself),
+and then inspects or replays each replica's `history`.
+
+A *replica* is one engine with its `LightChain`, which stores blocks but executes no transactions. Its *place* (index in
+`instances`) and its *number* (index in `EXAM_IDS`) are equal here. By default, messages arrive in order after 1 ms.
+*Seals* (proofs of work) are really computed, but the virtual time that they take is drawn at random.
 """
 
 from collections import Counter
@@ -59,7 +62,7 @@ class Step(NamedTuple):
 
 
 class RecordedReplica(Replica):
-    """A replica that keeps its `history`."""
+    """A replica that appends each event and submitted transaction to its `history`."""
 
     def __init__(self, world: EngineWorld, place: int, number: int, node_id: bytes) -> None:
         super().__init__(world, place, number, node_id)
@@ -101,7 +104,12 @@ def search_nonce(header: Header, target: int) -> Header | None:
 
 
 class ExamWorld(EngineWorld):
-    """An engine world that records events, effects and sent messages (`sent`, with their senders) for later checks."""
+    """An engine world that records what its engines do, and can silence one of them.
+
+    `EngineWorld` creates `instances`, and provides the clock `now` (ns), the seeded `rng` and the queue of actions:
+    `at(delay, action)` schedules one in `delay` ns, and the `run_` methods execute them. Its `transfer(source, replica,
+    hash)` passes a block of `source` and its ancestors to `give_block`, oldest first, if `replica` lacks them.
+    """
 
     replica_type = RecordedReplica
     instances: list[RecordedReplica]  # type: ignore[assignment]
@@ -127,9 +135,9 @@ class ExamWorld(EngineWorld):
         # While this is False, a search for a proof of work never ends.
         self.finds_nonces = True
         self.roll = roll(ids)
-        self.silent = None if silent is None else ids[silent]
+        self.silent = None if silent is None else ids[silent]  # a node id; None if no engine is silent
         self.silent_from = FAULTS_START
-        self.sent: list[tuple[bytes, Message]] = []
+        self.sent: list[tuple[bytes, Message]] = []  # (sender's node id, message); a broadcast appears once
         self._fired: Counter[str] = Counter()  # expiries by timer name, of all replicas together
 
     def __getitem__(self, place: int) -> RecordedReplica:
@@ -153,7 +161,7 @@ class ExamWorld(EngineWorld):
         """Create the engines that do not exist yet, without starting them."""
         for replica in self.instances:
             if not replica.up:
-                replica.boot(self.new_chain(), records={})
+                replica.boot(self.new_chain(), records={})  # no persisted state, as at a first start
 
     def begin(self, transactions: Sequence[bytes]) -> None:
         """Schedule every engine's start, and the submission of these transactions to all engines, 7 ms apart."""
@@ -168,7 +176,7 @@ class ExamWorld(EngineWorld):
     def start_now(self) -> None:
         """Start all engines without transactions, before anything else happens."""
         self.begin([])
-        self.run_for(0)
+        self.run_for(0)  # runs the actions that are due now
 
     def run(self, event_limit: int = EXAM_EVENTS) -> None:
         """Start the world with 40 client transactions and run at most `event_limit` events."""
@@ -187,11 +195,12 @@ class ExamWorld(EngineWorld):
     def sync(self) -> None:
         """Give each engine the blocks that it lacks, as block sync does."""
         for source in self.connected:
+            # A BFT engine imports a block only with a certificate of finality, so offer it only final blocks.
             newest = source.chain.finalized if source.engine.needs_certificate else source.chain.head
             for replica in self.instances:
                 self.transfer(source, replica, newest.hash)
 
-    # --- hooks of EngineWorld, for replicas ---------------------------------------------------------------------------
+    # --- overrides of EngineWorld, called as replicas handle events and carry out effects -----------------------------
 
     def count(self, replica: Replica, event: Event) -> None:
         """Count timer events; fail if one timer uses up half of the exam's events within the first second."""
@@ -220,7 +229,8 @@ class ExamWorld(EngineWorld):
 
     def sealed_again(self, header: Header) -> Header:
         """Redo a changed header's proof of work, if it has one, so that it is not refused for its seal alone."""
-        # Fall back to the unchanged header if no nonce is found.
+        # A difficulty of at most 1 needs no work. Otherwise one hash in `difficulty` meets the target computed here.
+        # The header stays unchanged if no nonce is found.
         return (header.difficulty > 1 and self.sealer(header, (1 << 256) // header.difficulty - 1)) or header
 
     def give_block(self, replica: Replica, peer: bytes, block: Block, certificate: bytes) -> bool:
@@ -235,4 +245,4 @@ class ExamWorld(EngineWorld):
             for source in self.connected:
                 self.transfer(source, replica, effect.block_hash)
 
-        self.at(2 * MILLISECOND, answer)
+        self.at(2 * MILLISECOND, answer)  # one round trip at the default delay

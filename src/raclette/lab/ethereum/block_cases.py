@@ -1,9 +1,11 @@
-"""Ethereum's blockchain tests: chains with a state root per block, and some invalid blocks.
+"""Runner of Ethereum's blockchain tests, which check our EVM against each block's gas used and state root.
 
-The machine executes transactions, system calls, rewards and withdrawals. An invalid block is tested only if one of its
-transactions is at fault, and is skipped otherwise (a wrong difficulty, say).
+A test (*fixture*) is JSON with the genesis accounts ("pre"), the hard fork ("network") and RLP-encoded "blocks", which
+may form several branches. For each block, `_run` creates a *machine* (an EVM interpreter) on the parent's state.
+`_execute` runs the transactions, and `_finish_block` pays rewards and withdrawals.
 
-A *machine* is an EVM interpreter, created for one block, and a *refusal* is its reason code for an invalid transaction.
+An invalid block has an "expectException". If that blames a transaction, we must produce a matching *refusal*: a string
+such as "nonce-too-low". Other invalid blocks (a wrong difficulty, say) are skipped, as headers are not validated here.
 """
 
 import re
@@ -29,7 +31,8 @@ _ETHER, _GWEI = 10**18, 10**9
 _TRANSITION = re.compile(r"(?P<before>\w+)To(?P<after>\w+)At(?P<what>Time|Diff)?(?P<when>\w+)")
 _BEACON_ROOTS = hex_to_bytes("000f3df6d732807ef1319fb7b8bb8522d0beac02")  # EIP-4788
 # System contracts for block hashes (EIP-2935), and for requests (EIP-7002, EIP-7251). The second half of each tuple
-# has their addresses in a draft of Prague, which a few fixtures use.
+# has their addresses in a draft of Prague, which a few fixtures use. All are called, since a system call to an address
+# without code does nothing.
 _BLOCK_HASHES = (
     hex_to_bytes("0000f90827f1c53a10cb7a02335b175320002935"),
     hex_to_bytes("0f792be4b0c0cb4dae440ef133e90c0ecd48cccc"),
@@ -61,14 +64,14 @@ class _Header(NamedTuple):
 
 
 class _ChainState(NamedTuple):
-    """A block's state, and the hashes of all blocks up to it."""
+    """The state after a valid block, and the hashes of its branch by height, from genesis to the block itself."""
 
     state: MemoryState
     hashes: tuple[bytes, ...]
 
 
 def block_cases(name: str, test: Json) -> Iterator[Case]:
-    """Yield one case for the whole chain."""
+    """Yield one case for the whole chain: its name, the function that runs it on a given EVM, and its fork."""
     yield Case(f"{name} {test['network']}", partial(_run, test), test["network"])
 
 
@@ -87,12 +90,13 @@ def _run(test: Json, make_machine: MachineFactory) -> str | None:
         state = parent.state.copy()
         state.block_hash = parent.hashes.__getitem__  # height -> hash, for BLOCKHASH
         fork = _fork_at(test["network"], header)
-        # The machine reads a copy of the state in a node's storage format, whose root is checked too.
+        # The state is kept twice: `state` in plain memory, and `stored` in a node's storage format. The machine reads
+        # `stored` and only collects its changes. Applied to either copy, they must give the header's root.
         stored = StoredState(state)
         machine = make_machine(fork, _environment(header, fork, test), stored.reader)
         refusal, gas_used = _execute(machine, fork, header, transactions)
         error = refusal_mismatch(refusal, expected_exception)
-        if error is None and refusal is None:
+        if error is None and refusal is None:  # valid, as expected; a rightly refused block leaves no state
             _finish_block(machine, fork, header, uncles, withdrawals)
             changes = machine.changes()
             state.apply(changes)
@@ -100,6 +104,7 @@ def _run(test: Json, make_machine: MachineFactory) -> str | None:
             if gas_used != header.gas_used:
                 error = f"{gas_used} gas used instead of {header.gas_used}"
             elif state.root() != header.state_root:
+                # `difference` names the wrong accounts, but the fixture lists accounts only for its final head.
                 is_last = header.hash == hex_to_bytes(test["lastblockhash"])
                 error = f"wrong state root: {difference(state, test.get('postState') if is_last else None)}"
             else:
@@ -143,13 +148,13 @@ def _fork_at(network: str, header: _Header) -> Fork:
     if transition["what"] == "Diff":
         is_after = not header.difficulty
     else:
-        reached = header.timestamp if transition["what"] else header.number
+        reached = header.timestamp if transition["what"] else header.number  # "Time", or None for a height
         is_after = reached >= int(transition["when"].replace("k", "000"))
     return FORKS[transition["after"] if is_after else transition["before"]]
 
 
 def _environment(header: _Header, fork: Fork, test: Json) -> Environment:
-    schedule = test.get("config", {}).get("blobSchedule", {})
+    schedule = test.get("config", {}).get("blobSchedule", {})  # the parameters of blob fees, by fork
     return Environment(
         number=header.number,
         timestamp=header.timestamp,
@@ -163,7 +168,7 @@ def _environment(header: _Header, fork: Fork, test: Json) -> Environment:
 
 
 def _execute(machine: Machine, fork: Fork, header: _Header, transactions: list[Any]) -> tuple[Refusal | None, int]:
-    """Execute a block's transactions; return (first refusal or None, total gas used)."""
+    """Run the opening system calls and the transactions; return (first refusal or None, gas used before it)."""
     if fork >= Fork.CANCUN:
         machine.system_call(_BEACON_ROOTS, header.beacon_root)
     if fork >= Fork.PRAGUE:
@@ -174,6 +179,7 @@ def _execute(machine: Machine, fork: Fork, header: _Header, transactions: list[A
         # A typed transaction is embedded as bytes, a legacy one as a list.
         raw = item if isinstance(item, bytes) else rlp.encode(item)
         try:
+            # Also recovers the sender. A signature may lack a chain id (EIP-155); a high s is invalid since EIP-2.
             _, sender, transaction = decode_authored(
                 raw, chain_id=1, allow_unprotected=True, allow_high_s=fork < Fork.HOMESTEAD, types=types_of(fork)
             )
@@ -192,7 +198,7 @@ def _finish_block(machine: Machine, fork: Fork, header: _Header, uncles: list[An
     `withdrawals` is empty before Shanghai. Later its only item is the list of (index, validator, address, gwei).
     """
     if fork < Fork.PARIS:
-        # Yellow Paper, 11.3; EIP-649, EIP-1234.
+        # Mining rewards (Yellow Paper, 11.3; EIP-649, EIP-1234). An uncle earns 1/8 less for each block of its age.
         reward = (5 if fork < Fork.BYZANTIUM else 3 if fork < Fork.CONSTANTINOPLE else 2) * _ETHER
         for uncle in map(_parse_header, uncles):
             machine.credit(uncle.beneficiary, reward * (8 + uncle.number - header.number) // 8)

@@ -2,6 +2,11 @@
 
 `python -m raclette.lab.experiments.reference FILE [FOLDER]` runs all experiments (about 15 minutes), and writes the
 page to FILE and a full report to FOLDER.
+
+An experiment simulates a paper's claim. Each `Row` of its result compares one `simulated` value with a *reference*,
+and arrives here already judged: PASS, FAIL, or neither if it has no reference. `Row.published` is the source's value
+(or None), and `Row.origin` its kind. The page has three tables, each under one of the `HEAD` texts: the pass counts
+of every experiment, `bft_table` and `mining_table`. The results quoted in those texts must be updated by hand.
 """
 
 import sys
@@ -62,7 +67,7 @@ halves the throughput. Delays, messages and signatures leave out Mysticeti's fir
 """
 
 
-# Experiments whose printed references appear on the page.
+# Experiments of which the page shows only the rows that compare with a number printed in a paper.
 _MINING_EXPERIMENTS = ("stubborn-map", "uniform-tie-breaking", "publish-or-perish", "uncle-rewards")
 _MINING_HEAD = """
 ## Mining attacks beside their papers
@@ -102,7 +107,7 @@ def mining_table(results: Sequence[tuple[Experiment, Result]]) -> str:
     for experiment, result in results:
         for row in result.rows if experiment.id in _MINING_EXPERIMENTS else ():
             if row.origin == "printed":  # the reference is a number from a paper's table or text
-                quantity, at, *_, tolerance, judged = _cells(row)
+                quantity, at, *_, tolerance, judged = _cells(row)  # in the order of `_COLUMNS`
                 figures = f"{row.published:.4g} | {row.simulated:.5f} | {tolerance}"
                 lines.append(f"| {experiment.id} | {quantity} | {at} | {figures} | {judged} |\n")
     return _MINING_HEAD + "".join(lines) if lines else ""
@@ -111,16 +116,19 @@ def mining_table(results: Sequence[tuple[Experiment, Result]]) -> str:
 def bft_table(results: Sequence[tuple[Experiment, Result]]) -> str:
     """Return the table of `_BFT_EXPERIMENTS`, or "" if they were not run."""
     rows = [row for experiment, result in results if experiment.id in _BFT_EXPERIMENTS for row in result.rows]
-    groups: dict[str, list[Row]] = {}
+    groups: dict[str, list[Row]] = {}  # by the name of their table line; a line covers all numbers of replicas
     for row in rows:
         dead = row.parameters.get("dead")  # the number of crashed leaders
         groups.setdefault(f"{row.quantity}{f', {dead} dead' if dead else ''}", []).append(row)
-    head = _BFT_HEAD.format(patience=TIMEOUT_DELAYS)
+    head = _BFT_HEAD.format(patience=TIMEOUT_DELAYS)  # the protocols' timeout, in message delays
     return head + "".join(map(_bft_table_line, groups, groups.values())) if rows else ""
 
 
 def _bft_table_line(name: str, rows: Sequence[Row]) -> str:
-    """Return one table line for a quantity, with the distinct values of its rows in each cell."""
+    """Return one table line for a quantity. Each cell lists its rows' distinct values; a missing reference is 0.
+
+    The parameter "n" is the number of replicas. A quantity without it, such as a slope, is shown for "all".
+    """
     relation = rows[0].relation and f"{rows[0].relation} "  # "at least ", "at most " or ""
     columns = ([row.published or 0.0 for row in rows], [row.simulated for row in rows], [row.tolerance for row in rows])
     paper, simulated, tolerance = (", ".join(dict.fromkeys(map(_digits, column))) for column in columns)
@@ -134,12 +142,12 @@ def _digits(value: float) -> str:
 
 
 def row_start(experiment: Experiment) -> str:
-    """Return the start of the experiment's table row."""
+    """Return the first two cells of the experiment's line in the first table."""
     return f"| `{experiment.id}` | {experiment.claim}"
 
 
 def sources(experiment: Experiment) -> str:
-    """Return the experiment's papers, without sections."""
+    """Return the citations of the experiment's papers, each once and without section numbers."""
     return "; ".join(dict.fromkeys(paper.source for paper in experiment.papers))
 
 
@@ -151,19 +159,20 @@ def pass_count_text(rows: Sequence[Row]) -> str:
 
 def _pass_count_cells(rows: Sequence[Row]) -> str:
     """Return the cells for published values, theory and own references."""
-    # The values of `Row.origin` that count in each of the three cells.
+    # `Row.origin` by cell: a paper's number or measurement; its formula or bound; our own computation ("" if there is
+    # no published value). The remaining origin, "unchecked", counts nowhere.
     kinds = ("printed", "measured"), ("formula", "bound"), ("own", "")
     cells = (pass_count_text([row for row in rows if row.origin in origins]) for origins in kinds)
     return " | ".join("-" if cell == "0 of 0" else cell for cell in cells)
 
 
 def text_of(value: Value) -> str:
-    """Format a parameter's value as on the command line."""
+    """Format a parameter's number, or tuple of numbers, as `--set` takes it. `raclette lab` uses this."""
     return ",".join(f"{entry:.10g}" for entry in (value if isinstance(value, tuple) else (value,)))
 
 
 def write_report(results: Sequence[tuple[Experiment, Result]], folder: Path) -> Path:
-    """Write all rows, figures and notes as one report. Raises OSError."""
+    """Write all rows, figures and notes as one report in `folder`, and return its path. Raises OSError."""
     from raclette.lab.report.document import Document
 
     document = Document("Experiments that reproduce papers")
@@ -188,6 +197,7 @@ _COLUMNS = ("quantity", "at", "simulated", "95 % interval", "published", "tolera
 
 
 def _cells(row: Row) -> tuple[str, ...]:
+    """Format a row for `_COLUMNS`; "at" lists the parameters at which it was measured."""
     at = ", ".join(f"{name} {value:g}" for name, value in row.parameters.items())
     published = "" if row.published is None else f"{row.relation} {row.published:.6g} ({row.origin})".lstrip()
     interval = f"{row.low:.6g} to {row.high:.6g}"

@@ -1,7 +1,11 @@
-"""Figures in print: the same layers as PNG, SVG and PDF, drawn by matplotlib without a screen.
+"""Rendering of figures as PNG, SVG and PDF, by matplotlib and without a screen.
 
-The *layers* (lines, bars and so on) are the plain data of `figure.py`; `page.py` draws them for web pages. Here
-`figure` is that data, `canvas` is matplotlib's figure, and a layer's `series` selects its colour and marker.
+A `Figure` is plain data: a title, two axes and *layers* (lines, bars and so on). `draw` puts all layers into one plot.
+
+- `canvas` is matplotlib's figure and `axes` its plot. Matplotlib is imported on first use, and its objects are `Any`.
+- A *series* is a number that selects a colour and a marker. Bars take the next number; a curve may name its own.
+- A layer's `low` and `high` hold the ends of each value's error interval, or are both empty.
+- A *category* is a label of `Bars`. Category i is at x = i, where the bars of all layers stand side by side.
 """
 
 from collections.abc import Sequence
@@ -52,7 +56,7 @@ _METADATA: dict[str, dict[str, str | None]] = {
 }
 # Publishers reject Type 3 fonts, so the PDF embeds TrueType. Labels are plain text, also with dollar signs.
 _SETTINGS: Any = {"svg.hashsalt": "raclette", "svg.fonttype": "none", "pdf.fonttype": 42, "text.parse_math": False}
-# Characters in a line of a legend entry or a category, and in an inch of the title or an axis label.
+# Where text wraps: characters per line of a legend entry or category, and per inch of the title or an axis label.
 _ENTRY_CHARS, _TITLE_CHARS_PER_INCH, _LABEL_CHARS_PER_INCH = 32, 9, 11
 # Inches around the legend.
 _LEGEND_MARGIN = 0.3
@@ -95,11 +99,12 @@ def draw(figure: Figure) -> Any:
     bars = [layer for layer in figure.layers if isinstance(layer, Bars)]
     labels = categories(bars)
     _prepare(axes, figure)
-    layers = merge_identical_lines(figure)
+    layers = merge_identical_lines(figure)  # lines with the same points become one, with their names joined
     shifts = error_bar_shifts(layers)  # along x, so that the error bars of curves do not cover each other
     for layer in layers:
         if isinstance(layer, Bars):
-            # Dots of one category stand closer together than its bars.
+            # The layers share 0.8 of a category's width, centred on its tick. Dots share 0.5; they replace bars on a
+            # logarithmic axis, or if a layer asks for them.
             step = (0.5 if draws_bars_as_dots(figure) else 0.8) / len(bars)
             shift = (next(bar_indexes) - (len(bars) - 1) / 2) * step
             x = [labels.index(label) + shift for label in layer.labels]
@@ -137,6 +142,7 @@ def _legend(canvas: Any, axes: Any, order: Sequence[str]) -> None:
     entries = list(zip(*axes.get_legend_handles_labels(), strict=True))
     if not entries:
         return
+    # Entries are (handle, label). Follow `order`, the layers' names; other labels, such as a graph's groups, go last.
     entries.sort(key=lambda entry: order.index(entry[1]) if entry[1] in order else len(order))
     handles, labels = [handle for handle, _ in entries], [fill(label, _ENTRY_CHARS) for _, label in entries]
     legend = canvas.legend(handles, labels, loc="outside right center", fontsize=9, frameon=False)
@@ -149,7 +155,7 @@ def _log_ticks(axis: Any) -> None:
     from matplotlib.ticker import LogLocator, MaxNLocator, NullFormatter
 
     low, high = axis.axes.get_xlim() if axis.axis_name == "x" else axis.axes.get_ylim()
-    if high <= 100 * low:
+    if high <= 100 * low:  # at most two decades: ticks at 1, 2 and 5, or evenly spaced up to a factor of 5
         axis.set_major_locator(LogLocator(subs=(1, 2, 5)) if high > 5 * low else MaxNLocator(6))
     axis.set_major_formatter("{x:g}")
     axis.set_minor_formatter(NullFormatter())
@@ -166,11 +172,11 @@ def _prepare(axes: Any, figure: Figure) -> None:
 
 
 def _configure_axis(axes: Any, axis: Axis, name: str) -> None:
-    """Set the label, scale, ticks and limits of the axis `name`, which is "x" or "y"."""
+    """Set the label with its unit (`shown`), the scale, ticks and limits of the axis `name`: "x" or "y"."""
     inches = SIZE[0] if name == "x" else SIZE[1]
     getattr(axes, f"set_{name}label")(fill(axis.shown, int(inches * _LABEL_CHARS_PER_INCH)), fontsize=10, color=INK)
     getattr(axes, f"set_{name}scale")(axis.scale)
-    if not axis.ticks:
+    if not axis.ticks:  # a flag, not a list
         getattr(axes, f"set_{name}ticks")([])
     elif axis.whole:
         from matplotlib.ticker import MaxNLocator
@@ -183,7 +189,7 @@ def _configure_axis(axes: Any, axis: Axis, name: str) -> None:
 def _curve(axes: Any, layer: Line | Points, series: int, shift: float = 0) -> None:
     """Draw a line or points. Markers and error bars move along x by `shift` times `_ERROR_BAR_GAP_INCHES`."""
     hex_colour = colour(series)
-    if isinstance(layer, Points) or layer.marked:
+    if isinstance(layer, Points) or layer.marked:  # markers with error bars; other lines show intervals as a band
         errors = _errors(layer.y, layer.low, layer.high)
         marker = MARKERS[series % len(MARKERS)] + ("-" if isinstance(layer, Line) else "")
         drawn = axes.errorbar(
@@ -225,6 +231,7 @@ def _dots(axes: Any, layer: Bars, series: int, x: Sequence[float]) -> None:
     _curve(axes, Points(layer.name, at, values, low, high), series)
     for i in sorted(set(range(len(x))) - set(shown)):
         text = cell_text(layer.values[i])
+        # With this transform, x is a data value and y a fraction of the plot's height.
         axes.text(x[i], 0.01, text, color=colour(series), ha="center", transform=axes.get_xaxis_transform())
 
 
@@ -238,6 +245,7 @@ def _name_categories(axes: Any, labels: Sequence[str]) -> None:
 
 
 def _heatmap(canvas: Any, axes: Any, layer: Heatmap) -> None:
+    """Colour the grid `z[row][column]`, leaving None empty. A small grid also shows its values as text."""
     shown = [[nan if value is None else value for value in row] for row in layer.z]
     drawn = axes.imshow(shown, cmap=COLOUR_SCALE, aspect="auto", origin="lower")
     axes.set_xticks(range(len(layer.x)), [tick_text(x) for x in layer.x])
@@ -251,7 +259,7 @@ def _heatmap(canvas: Any, axes: Any, layer: Heatmap) -> None:
         for column, value in enumerate(cells):
             if value is None:
                 continue
-            ink = "black" if value <= middle else "white"
+            ink = "black" if value <= middle else "white"  # higher values have darker cells
             axes.text(column, row, cell_text(value), ha="center", va="center", fontsize=8, color=ink)
 
 

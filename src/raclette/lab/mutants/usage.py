@@ -1,10 +1,14 @@
 """Bugs that need load or permissions: in batching, gossip, a full mempool, block limits, roles and secret ballots.
 
-Each bug is planted on purpose by a `Swap` (a monkey-patch), and randomised testing must find it.
+These bugs measure the randomised tests, which must find each of them. A *mutant* plants one by monkey-patching:
+`Swap(owner, name, value)` replaces an attribute of a class or module. The faulty replacements come first, and their
+docstrings describe the wrong behaviour. `MUTANTS` gives each bug an id, and names the checkers that should report it.
 
-*Batching* delays a proposal under load, and a *look* is its periodic check for new transactions. The *gate* verifies
-peers' frames. In the mempool, a *lane* holds one sender's transactions by nonce, its *tail* is the last one, and its
-*share* is its size limit. A *queued* transaction waits for a missing nonce.
+- *Batching* delays a proposal after a large parent block, to collect more transactions. A *look* is its periodic poll.
+- The *gate* is the stage of a node that decodes and verifies peers' messages (*frames*).
+- A mempool *lane* holds one sender's transactions by nonce. Its *tail* is the last one, and its *share* its size limit.
+- A *queued* transaction waits for a missing nonce: if 3 is next and the lane has 4 and 5, both are queued.
+- A *promise* is an acknowledged transaction. If it is evicted, a periodic *sweep* returns it to the mempool.
 """
 
 from collections.abc import Sequence
@@ -39,7 +43,8 @@ from raclette.primitives.errors import Refused
 # The two values of a mutant's `source`: a real bug of a past release, or an invented one.
 _PAST_BUG, _INVENTED = "a fault of Raclette 0.12", "an edit of one line"
 
-# The real functions, saved before any patch. `_gives_way` decides whether a full mempool may evict a tail.
+# The real functions, saved before any patch so that their replacements can call them. `_gives_way` says whether a full
+# mempool may evict `tail` for a new `transaction`; its `fee` and `is_queued` describe the new one.
 _batching_fired = BlockBatching.fired
 _check_lane = Mempool._check_lane
 _gives_way = mempool._gives_way
@@ -53,8 +58,8 @@ _enrol = execution._enrol
 
 
 def _look_delays_every_parent(batching: BlockBatching, name: str) -> None:
-    """Extend the delay after every parent block to the latest of all, even if that delay is over."""
-    # A delay ends at `until`: at `usual` while transactions arrive, or at `latest` while frames wait at the gate.
+    """Before each poll, give all parent blocks the deadlines of the delay that ends last, reviving ended delays."""
+    # `until` is the deadline in force: `usual` while transactions arrive, `latest` with frames at the gate, 0 if over.
     delays = batching._delays.values()
     usual, latest = max(((delay.usual, delay.latest) for delay in delays), default=(0, 0))
     for delay in delays:
@@ -64,7 +69,7 @@ def _look_delays_every_parent(batching: BlockBatching, name: str) -> None:
 
 def _share_refuses_missing_nonce(pool: Mempool, *arguments: Any) -> tuple[Entry | None, list[Entry]]:
     """Refuse a transaction for which the sender's own queued ones would have to be evicted."""
-    replaced, displaced = _check_lane(pool, *arguments)
+    replaced, displaced = _check_lane(pool, *arguments)  # the entry with the same nonce, and those to evict
     if displaced:
         raise Refused("account-limit", "account limit exceeded")
     return replaced, displaced
@@ -89,7 +94,7 @@ def _limit_needs_permissions(ledger: Community, transaction: Transaction, state:
 
 
 class _HiddenPromises(PromisedTransactions):
-    """The record of acknowledged transactions, but one that looks empty to the mempool's periodic sweep."""
+    """Promises that cannot be listed. The sweep of a node without peers needs that list to find the evicted ones."""
 
     def hashes(self) -> tuple[bytes, ...]:
         return ()
@@ -97,7 +102,7 @@ class _HiddenPromises(PromisedTransactions):
 
 def _sweep_ignoring_promises(handler: TransactionHandler, name: str) -> None:
     """Run the handler's timer with the acknowledged transactions hidden from it."""
-    handler.promises.__class__ = _HiddenPromises
+    handler.promises.__class__ = _HiddenPromises  # overrides one method, and keeps the object's data
     try:
         _transactions_fired(handler, name)
     finally:
@@ -105,6 +110,7 @@ def _sweep_ignoring_promises(handler: TransactionHandler, name: str) -> None:
 
 
 def _apply_first_subject(sender: bytes, change: permissions.Change, state: StateWriter) -> bool:
+    """Grant or revoke permissions only for the first of the accounts or nodes that the change lists."""
     return _apply(sender, change._replace(subjects=change.subjects[:1]), state)
 
 
@@ -118,7 +124,7 @@ def _accept_extra_transaction(executor: Executor, block: Block, parent: Header) 
 
 
 def _publish_only_own(gossip: GossipHandler, topic: Topic, ids: tuple[bytes, ...], origin: bytes | None = None) -> None:
-    """Do not forward transactions that came from a peer (`origin`)."""
+    """Do not forward transactions that came from a peer. `origin` is that peer, or None for the node's own."""
     if topic is not Topic.TRANSACTIONS or origin is None:
         _publish(gossip, topic, ids, origin)
 
@@ -198,7 +204,7 @@ MUTANTS = (
         "a voter's second secret ballot does not take the first one out of the sum",
         _INVENTED,
         "liveness",
-        Swap(execution, "subtract", add),
+        Swap(execution, "subtract", add),  # the old encrypted ballot is added to the tally again
         "secret-election",
     ),
     _bug(
@@ -221,6 +227,7 @@ MUTANTS = (
         "a node neither keeps nor requests again a transaction for which its mempool had no room",
         source=_INVENTED,
         invariants=("liveness",),
+        # Both ways to recover: `lacks` lets gossip fetch a dropped transaction again, and `keep` buffers a refused one.
         swaps=(Swap(GossipHandler, "lacks", do_nothing), Swap(EarlyTransactions, "keep", do_nothing)),
     ),
     _bug(
@@ -235,7 +242,7 @@ MUTANTS = (
         "any account can act as a trustee",
         _INVENTED,
         "permissions",
-        Swap(rules, "_require_trustee", do_nothing),
+        Swap(rules, "_require_trustee", do_nothing),  # trustees hold the keys that decrypt the tally
     ),
     _bug(
         "Q14",

@@ -1,12 +1,16 @@
 """Loading and validation of scenarios. Errors name file, line, key path and accepted values.
 
-file = open_scenario("flaky-network")
-scenario = read_scenario(file, {"stop.seconds": 30})
+A *scenario* is a TOML file that describes a simulation. A *key path*, such as "stop.seconds", names a value in it:
 
-A scenario's *fidelity* selects what is simulated, and so which checks apply: whole nodes ("full"), only consensus
-engines ("engine"), or a mining race ("instant"). *Liars* are Byzantine nodes, and `beyond` allows more
-of them than the protocol tolerates. A `ScenarioError` has the key's `path` (empty for the whole file), the message in
-`said`, and further errors in `more`.
+    file = open_scenario("flaky-network")  # only reads the text
+    scenario = read_scenario(file, {"stop.seconds": 30})
+
+`read_scenario` applies the overrides and calls `scenario_from`, where pydantic validates the tables and `check` their
+combination. Problems are raised together as one `ScenarioError(path, said, file, line, more)`: `path` is the key path
+("" for the whole file), `said` the message, and `more` the further errors.
+
+The *fidelity* selects what is simulated: whole nodes ("full"), consensus engines ("engine"), or a mining race
+("instant"). *Liars* are Byzantine nodes, and `beyond` allows more of them than the protocol tolerates.
 """
 
 from collections.abc import Mapping, Sequence
@@ -82,7 +86,7 @@ class ScenarioFile:
 
 def open_scenario(source: str | Path) -> ScenarioFile:
     """Open a file, or else the built-in scenario of that name. Raises ScenarioError if there is neither."""
-    path = parse_path(str(source))
+    path = parse_path(str(source))  # expands ~ and environment variables
     if path.exists() and not path.is_dir():  # unlike `is_file`, this also accepts a pipe
         try:
             text = read_text(path, size_max=FILE_BYTES_MAX)
@@ -95,7 +99,7 @@ def open_scenario(source: str | Path) -> ScenarioFile:
     if name in scenario_names():
         return ScenarioFile(name, f"{name}.toml", library_text(name), Path())
     if path.is_dir():
-        inside = ", ".join(f'"{each}"' for each in visible(path, "*.toml")[:SHOWN_MAX])
+        inside = ", ".join(f'"{each}"' for each in visible(path, "*.toml")[:SHOWN_MAX])  # no hidden files
         raise ScenarioError("", f"is a folder; {f'did you mean {inside}?' if inside else 'give a TOML file'}", name)
     siblings = [str(each) for each in visible(path.parent, "*.toml")]
     suffixed = f"{path}.toml"
@@ -108,10 +112,10 @@ def open_scenario(source: str | Path) -> ScenarioFile:
 def read_scenario(file: ScenarioFile, values: Mapping[str, Any] | None = None, *, beyond: bool = False) -> Scenario:
     """Validate the scenario with `values` set at their paths. `beyond` allows excess liars. Raises ScenarioError."""
     overrides, raw = dict(values or {}), file.raw
-    lines = find_lines(file.text)
+    lines = find_lines(file.text)  # the line numbers of the key paths
 
     def with_location(error: ScenarioError) -> ScenarioError:
-        """Add file and line to the error. An overridden value is not in the file, and gets line 0 (unknown)."""
+        """Add file and line. A value at or under an overridden path is not from the file: it gets line 0 (unknown)."""
         is_overridden = any(error.path == path or error.path.startswith((f"{path}.", f"{path}[")) for path in overrides)
         return error.within(file.file, 0 if is_overridden else line_of(lines, error.path))
 
@@ -126,9 +130,9 @@ def read_scenario(file: ScenarioFile, values: Mapping[str, Any] | None = None, *
     try:
         scenario = scenario_from(overridden, file.folder, beyond=beyond)
     except ScenarioError:
-        # Validation stops early, so repeat it without the invalid values to find further errors.
+        # Validation stops early. `collect_errors` finds this error again, then removes invalid values to find more.
         errors += collect_errors(overridden, lambda rest: scenario_from(rest, file.folder, beyond=beyond))
-    if not errors:
+    if not errors:  # so validation succeeded, and `scenario` is set
         return scenario
     first, *others = sorted(map(with_location, errors), key=lambda error: error.line)
     raise ScenarioError(first.path, first.said, file.file, first.line, others)
@@ -160,7 +164,7 @@ def table_summaries(raw: Mapping[str, Any], folder: Path) -> list[str]:
 def check(scenario: Scenario, folder: Path = Path()) -> None:
     """Check names, references between tables and the simulator's limits. Raises ScenarioError.
 
-    `resolve` draws the liars and faults of a seed.
+    `resolve` makes a seed's random choices, such as liars and faults. Only the first seed is checked in full.
     """
     if scenario.fidelity == "instant":
         check_instant(scenario)
@@ -175,7 +179,7 @@ def check(scenario: Scenario, folder: Path = Path()) -> None:
         check_run(resolved, folder)
         if scenario.fidelity == "engine":
             check_engine_scenario(resolved)
-    except ScenarioError:
+    except ScenarioError:  # a subclass of ConfigError that already has its key path
         raise
     except ConfigError as error:
         # The simulator's errors have the form "key: message", or are a bare message.
@@ -220,10 +224,10 @@ def _short_repr(value: Any) -> str:
 
 
 def _table_keys(model: type[BaseModel], location: Sequence[str | int]) -> list[str]:
-    """Return the keys of the table at `location`."""
+    """Return the accepted keys of the table at `location`, such as ("faults", 0), by following the nested models."""
     current: Any = model
     for part in location:
-        if isinstance(part, int):
+        if isinstance(part, int):  # an index into a list, whose entries share one model
             continue
         field = next((f for n, f in current.model_fields.items() if part in (n, f.alias)), None)
         inner = _model_in(field.annotation) if field is not None else None
@@ -234,7 +238,7 @@ def _table_keys(model: type[BaseModel], location: Sequence[str | int]) -> list[s
 
 
 def _model_in(annotation: Any) -> type[BaseModel] | None:
-    """Return the model in a field's type, if there is one."""
+    """Return the first pydantic model in a field's type, such as X in `tuple[X, ...] | None`, or None."""
     if isinstance(annotation, type) and issubclass(annotation, BaseModel):
         return annotation
     return next((found for part in get_args(annotation) if (found := _model_in(part)) is not None), None)

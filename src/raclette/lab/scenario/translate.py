@@ -1,9 +1,13 @@
 """Translation of a scenario into the simulator's `SimConfig`, and checks that the simulator can run it.
 
-A `Resolved` is a scenario with the random choices of one seed made: hash power, stake, faults and *liars* (Byzantine
-nodes). Its `beyond` is not empty if the liars exceed what the protocol tolerates. The *fidelity* "full" simulates whole
-nodes, and "engine" only their consensus state machines. `folder` is the base of relative file names. `model.py`
-describes each setting. A section's `model_fields_set` (from pydantic) has the keys that the user gave explicitly.
+A `Scenario` (see `model.py`) mirrors the user's TOML file, while the simulator needs concrete values for one run.
+`to_config` converts them. `check_run` tries that during loading, so that an error can name the key to correct.
+
+- A `Resolved` is a scenario with one seed's random choices made: hash power, stake, faults and Byzantine *liars*.
+- The *fidelity* "full" simulates whole nodes, and "engine" only their consensus state machines.
+- `Workload` is the file's table about client transactions, and `SimWorkload` the simulator's form of it.
+- A table's `model_fields_set` (from pydantic) has the keys that the user gave explicitly.
+- `folder` is the base of relative file names. Durations are in ns, even `stop.seconds`, unless named `_ms` or `_us`.
 """
 
 from collections.abc import Mapping
@@ -40,7 +44,7 @@ def to_config(resolved: Resolved, folder: Path = Path()) -> SimConfig:
     """Build the simulator's configuration. Raises ScenarioError."""
     scenario = resolved.scenario
     stop, machine = scenario.stop, scenario.machine
-    uses_mining = find_protocol(scenario.protocol.name).seals
+    uses_mining = find_protocol(scenario.protocol.name).seals  # a seal is a proof of work
     plan = plan_contracts(scenario, folder)
     return SimConfig(
         protocol=scenario.protocol.name,
@@ -52,8 +56,8 @@ def to_config(resolved: Resolved, folder: Path = Path()) -> SimConfig:
         topology=topology_name(scenario, folder),
         degree=scenario.topology.fan_out if scenario.topology.kind == FANOUT else scenario.topology.degree,
         parameters=scenario.protocol.parameters,
-        accounts=max(scenario.workload.accounts, len(resolved.stake)),
-        balances=in_wei(resolved.stake),
+        accounts=max(scenario.workload.accounts, len(resolved.stake)),  # each stake is the balance of an account
+        balances=in_wei(resolved.stake),  # scales relative stakes; equal ones give (), the default balances
         contracts=plan.creations,  # each contract's creation code, with its constructor's arguments
         workload=with_calls(to_sim_workload(scenario.workload), plan),
         faults=tuple(planned.fault for planned in resolved.faults),
@@ -69,7 +73,7 @@ def to_config(resolved: Resolved, folder: Path = Path()) -> SimConfig:
         cpu_us=machine.cpu // MICROSECOND,
         slowness=slowness_by_node(machine.slowness, scenario.nodes),
         real_keys=machine.real_keys,
-        beyond=bool(resolved.beyond),
+        beyond=bool(resolved.beyond),  # a text on how the liars exceed the protocol's tolerance, or ""
         changes=tuple(entry.change for entry in scenario.changes),
         settings=tuple(entry.setting for entry in scenario.settings),
     )
@@ -81,11 +85,12 @@ def network_spec(network: Network, nodes: int) -> NetworkSpec:
     if network.model == "constant":
         return replace(spec, latency=network.latency, jitter=network.jitter, bits_per_s=network.bandwidth)
     if network.model not in ("internet-2019", "regions"):
-        return spec
+        return spec  # "lan" and "wan" have fixed figures
     table = internet_2019() if network.model == "internet-2019" else _region_table(network)
     unknown = [name for name in network.nodes if name not in table.names]
     if unknown:
         raise ScenarioError(f"network.nodes.{unknown[0]}", f"is not a region; accepted are {', '.join(table.names)}")
+    # `network.nodes` maps regions to numbers of nodes. Without it, () spreads the nodes by the table's shares.
     counts = tuple(network.nodes.get(name, 0) for name in table.names) if network.nodes else ()
     if counts and sum(counts) != nodes:
         raise ScenarioError("network.nodes", f"{sum(counts)} nodes in all; the counts must add up to nodes = {nodes}")
@@ -111,7 +116,7 @@ def _milliseconds(duration: int) -> int | Fraction:
 
 
 def topology_name(scenario: Scenario, folder: Path) -> str:
-    """Return the argument for `SimConfig.topology`. Raises ScenarioError for an impossible graph."""
+    """Return the peer graph's kind, or the path of its file of links. Raises ScenarioError for an impossible graph."""
     topology, nodes = scenario.topology, scenario.nodes
     if topology.kind == "file":
         if not topology.file:
@@ -120,6 +125,7 @@ def topology_name(scenario: Scenario, folder: Path) -> str:
             return str(folder / parse_path(topology.file, folder))
         except ConfigError as error:
             raise ScenarioError("topology.file", str(error)) from None
+    # Each link has two ends, so the sum of all degrees must be even.
     if topology.kind == "regular" and (topology.degree >= nodes or nodes * topology.degree % 2):
         message = f"no graph has {topology.degree} neighbours for each of {nodes} nodes"
         accepted = f"2 to {nodes - 1}" + (", even, because the number of nodes is odd" if nodes % 2 else "")
@@ -143,14 +149,14 @@ def to_sim_workload(load: Workload) -> SimWorkload:
 
 
 def plan_contracts(scenario: Scenario, folder: Path) -> Plan:
-    """Plan the contracts and their calls. Raises ScenarioError."""
+    """Encode the contracts to deploy in genesis, and the call that each transaction makes. Raises ScenarioError."""
     load = scenario.workload
     for key in ("contracts", "calls"):
         # Contracts are optional in some ledgers, so ask whether the ledger has them with that option switched on.
         if key in load.model_fields_set and not traits_of(scenario.ledger, {CONTRACTS: True}).contracts:
             message = f'does not apply with ledger = "{scenario.ledger}"; set ledger to "evm" or "community"'
             raise ScenarioError(f"workload.{key}", message)
-    count = load.count if "count" in load.model_fields_set else None
+    count = load.count if "count" in load.model_fields_set else None  # None makes each listed call once
     return make_plan(load.contracts, load.calls, count, load.accounts, folder)
 
 
@@ -160,7 +166,7 @@ def with_calls(load: SimWorkload, plan: Plan) -> SimWorkload:
 
 
 def arrival_span_ns(items: int, load: Workload) -> int:
-    """Return the nanoseconds in which `items` transactions arrive, from 1 to `DURATION_MAX`."""
+    """Return the ns in which `items` transactions arrive at `load.rate` a second, clamped to 1..`DURATION_MAX`."""
     return max(1, round(min(DURATION_MAX, items * SECOND / load.rate)))
 
 
@@ -185,7 +191,7 @@ def check_run(resolved: Resolved, folder: Path = Path()) -> None:
         )
     check_parameters(config)
     if scenario.fidelity == "engine":
-        return
+        return  # the rest concerns whole nodes; `load.check` goes on with `check_engine_scenario`
     # The kernel is the simulator's event loop. The fast one can run only engines.
     if "kernel" in scenario.model_fields_set and scenario.kernel == "fast":
         raise ScenarioError("kernel", '"fast" works only with fidelity = "engine"; use "auto" or "reference"')
@@ -228,7 +234,7 @@ def check_parameters(config: SimConfig) -> None:
         path = join_path("protocol", detail["loc"])
         if path == "protocol.validators":  # this list is generated from `nodes`, so that is the key to correct
             raise ScenarioError("nodes", f"{config.nodes - config.observers} voting nodes; {accepts(detail)}") from None
-        if detail["type"] == "extra_forbidden":
+        if detail["type"] == "extra_forbidden":  # the file's table also has "name", which is not a parameter
             raise ScenarioError(
                 path, f"unknown key; {accepted_are(str(detail['loc'][-1]), ['name', *model.model_fields])}"
             ) from None

@@ -1,10 +1,13 @@
 """Observation of real nodes: their heads, finality and counters, collected into a run's record.
 
-The record is the simulator's (`sim.record.RunRecord`), so the same figures apply. Times are those of observation, about
-a millisecond after the event.
+Real processes can be watched only from outside, so one task for each node subscribes to its heads by Ethereum's
+JSON-RPC. The tasks fill the simulator's `RunRecord`, so that the same plots apply. Call `open`, then `close` after the
+run, and `finish`. Times are those of observation, about a millisecond after the event.
 
-A block is referred to by its index in `record.blocks`, where 0 is genesis, whose parent is -1.
-`record.reached[block][node]` is the time when the node first had the block on its branch.
+- A node is referred to by its index in `nodes`. Its *branch* is its head with all ancestors.
+- A block is referred to by its index in `record.blocks`, where 0 is genesis, whose parent is `UNKNOWN` (-1).
+- `record.reached[block][node]` is the time when the node first had the block on its branch, or `NEVER`.
+- `record.heads` and `record.finals` log, for all nodes together, each new head and each new highest final block.
 """
 
 import asyncio
@@ -40,8 +43,8 @@ class RunObserver:
         self._block_indexes: dict[str, int] = {}  # by block hash
         self._transactions: dict[int, list[str]] = {}  # transaction hashes by block index
         self._tasks: list[asyncio.Task[None]] = []
-        self._locks = [asyncio.Lock() for _ in nodes]
-        self._final_heights = [0] * len(nodes)
+        self._locks = [asyncio.Lock() for _ in nodes]  # by node: held while one of its heads is recorded
+        self._final_heights = [0] * len(nodes)  # by node: the highest finalised height seen so far
 
     @property
     def now(self) -> int:
@@ -53,7 +56,7 @@ class RunObserver:
         # In Ethereum's block queries, False asks for the transactions' hashes only.
         genesis = await self._nodes[0].client.call("eth_getBlockByNumber", "0x0", False)
         self._add(genesis, born=0)
-        self.record.reached[0] = [0] * self.record.nodes
+        self.record.reached[0] = [0] * self.record.nodes  # every node has genesis at time 0
         self._tasks = [asyncio.create_task(self._follow(index)) for index in range(len(self._nodes))]
 
     async def close(self) -> None:
@@ -61,7 +64,7 @@ class RunObserver:
         for task in self._tasks:
             task.cancel()
         for result in await asyncio.gather(*self._tasks, return_exceptions=True):
-            if isinstance(result, Exception):
+            if isinstance(result, Exception):  # our own CancelledError is only a BaseException
                 raise result
 
     async def _follow(self, node: int) -> None:
@@ -84,14 +87,14 @@ class RunObserver:
                 head = await next_head
             finally:
                 next_head.cancel()
-                await asyncio.wait({next_head})
-            if head is None:
+                await asyncio.wait({next_head})  # `heads` cannot be closed while this task still runs it
+            if head is None:  # the subscription has ended, and `_follow` reconnects
                 return
             await self._record_head(node, client, head)
 
     async def _record_head(self, node: int, client: RpcClient, head: Mapping[str, Any]) -> None:
-        """Record `head` as the current head of node `node`."""
-        now = self.now
+        """Record a node's head (a JSON-RPC header or block), and query and record its latest final block."""
+        now = self.now  # taken first, so that the queries below do not delay the head's time
         async with self._locks[node]:
             final = await client.call("eth_getBlockByNumber", "finalized", False)
             final_height = int(final["number"], 16)
@@ -125,8 +128,8 @@ class RunObserver:
         return count
 
     async def _index_of(self, client: RpcClient, block_hash: str, now: int) -> int:
-        """Return a block's index in the record, first adding any unknown ancestors."""
-        missing: list[Mapping[str, Any]] = []
+        """Return a block's index, first fetching it and its ancestors if they are unknown; those are born at `now`."""
+        missing: list[Mapping[str, Any]] = []  # newest first, so the requested block is at 0
         while block_hash not in self._block_indexes:
             block = await client.call("eth_getBlockByHash", block_hash, False)
             if block is None:
@@ -162,7 +165,7 @@ class RunObserver:
     # Queries of the record
 
     def head(self, node: int) -> int:
-        """Return a node's last known head."""
+        """Return the index of a node's last known head; genesis if none was seen."""
         return next((change.block for change in reversed(self.record.heads) if change.node == node), 0)
 
     def branch(self, block: int) -> list[int]:
@@ -181,20 +184,21 @@ class RunObserver:
         """Mark the branch of the lowest head as canonical and all finalised blocks as final; return the record."""
         record = self.record
         record.end = self.now
+        # Nodes may stop at different heights; if they agree, all have the lowest head. Agreement is not checked here.
         lowest = min((self.head(index) for index in range(record.nodes)), key=lambda b: record.blocks[b].height)
         for block in self.branch(lowest):
             record.blocks[block].canonical = True
         for finality in record.finals:
             for block in self.branch(finality.block):
                 if record.blocks[block].final:
-                    break
+                    break  # an earlier pass has marked its ancestors too
                 record.blocks[block].final = True
         record.blocks[0].final = True
         return record
 
 
 async def count_frames(nodes: Sequence[LocalNode], record: RunRecord) -> None:
-    """Record the frames and bytes that each running node has sent, by kind, from its metrics page."""
+    """Add each running node's sent messages (frames) and bytes to the record, by kind, from its Prometheus page."""
     async with httpx.AsyncClient(timeout=10.0, trust_env=False) as web:
         for index, node in enumerate(nodes):
             if not node.running:

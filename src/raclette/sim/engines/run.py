@@ -1,9 +1,12 @@
-"""Entry point of engine fidelity: builds a world, runs it until its work is decided, and reports.
+"""Simulation of consensus state machines (*engines*) without the rest of a node, to measure large networks.
 
-At *engine fidelity* the simulator runs only the consensus state machines (*engines*), not whole nodes. The *world* is
-their event loop, and the *work* a synthetic load of transactions (*items*). A *kernel* carries the messages:
-"reference" in plain Python, or "fast" in machine code. A *policy* says whether an engine receives every copy of a
-message, only the first, or votes in whole quorums.
+`run_engines` builds an `EnginesRun`, runs it until a synthetic load (the *work*) of transactions (*items*) is decided,
+and returns an `EnginesReport` of latencies and message counts. A run has three parts:
+
+- The `world` is the event loop, which drives the engines in virtual time.
+- Its `registry` holds the work and all blocks. Each node's `WorkChain` is a view of it.
+- The `delivery` carries messages. Its implementation is the *kernel*: "reference" (Python) or "fast" (machine code).
+  Its *policy* gives an engine "every" copy of a message, only the "first", or votes only as a whole "quorum".
 """
 
 import gc
@@ -69,13 +72,13 @@ class EnginesReport:
     """Result of a run; apart from `kernel`, it is the same on every kernel.
 
     `complete`: every node that is not permanently down has decided all work. `sent`, `bytes` (with 90 bytes of overhead
-    a frame) and `delivered` count by kind, `lost` by reason, and `told` the engines' events by name.
+    each) and `delivered` count messages by kind, and `lost` by reason.
     """
 
     protocol: str
     nodes: int
     seed: int
-    policy: str
+    policy: str  # "mixed" if it was given by kind of message
     kernel: str
     complete: bool
     virtual_ns: int
@@ -84,8 +87,8 @@ class EnginesReport:
     bytes: dict[str, int]
     delivered: dict[str, int]
     lost: dict[str, int]
-    told: dict[str, int]
-    accusations: dict[str, int]  # counts by reason
+    told: dict[str, int]  # the events that the engines received, by name
+    accusations: dict[str, int]  # engines' reports of misbehaving peers, by reason
     views: tuple[int, ...]  # each node's last view; 0 in a protocol without views
     digest: str  # a hash of all events
 
@@ -134,6 +137,8 @@ def run_engines(
     - `network`: a model, or a name for `models.make_model`.
     - `degree`: each node's number of random links, over which gossip and votes are relayed. 0 links all nodes directly.
     - `policy`: "every" or "quorum", or a mapping from kinds of messages to "every", "first" or "quorum".
+    - `kernel`: "reference", "fast", or "auto", which is "fast" where that is available.
+    - `loss_ppm`, `duplicate_ppm`: the chance, in parts per million, that a message is lost or duplicated.
     - `wrap`: replaces a node's engine, for example by a Byzantine one.
 
     To count the default protocol's messages per decision, turn off pipelining and checkpoints with the parameters
@@ -143,14 +148,14 @@ def run_engines(
 
     Raises ConfigError naming the argument and what is accepted.
     """
-    return EnginesRun(**locals()).run()
+    return EnginesRun(**locals()).run()  # `locals()` must hold exactly the arguments
 
 
 _DEFAULTS = {name: parameter.default for name, parameter in signature(run_engines).parameters.items()}
 
 
 class EnginesRun:
-    """A run with its parts exposed. It takes the arguments of `run_engines`; `make` supplies their defaults."""
+    """A run whose `world` and `delivery` can be inspected. See `run_engines` for arguments, and `make` for defaults."""
 
     def __init__(
         self,
@@ -185,9 +190,9 @@ class EnginesRun:
         self._deadline = deadline
         self._wrap = wrap
         self._signatures = make_signatures(seed)
-        self._seal = make_seal(seed)
+        self._seal = make_seal(seed)  # proof of work; like the signatures, it is simulated
         self._ids = node_ids(nodes, seed)
-        # `written_out` adds the values that a new genesis would get.
+        # `protocol.parameters` is a pydantic class. Its `written_out` adds the values set in every new genesis.
         self._parameters = self._protocol.parameters.written_out(self._default_parameters() | dict(parameters or {}))
         model = make_model(network, nodes, seed) if isinstance(network, str) else network
         plan = make_plan(faults, nodes, loss_ppm, duplicate_ppm)
@@ -214,7 +219,7 @@ class EnginesRun:
         )
         neighbours = random_regular(nodes, degree, seed) if degree else None
         self.delivery = self._make_delivery(choose_kernel(kernel), model, plan, neighbours)
-        self.world.delivery = self.delivery
+        self.world.delivery = self.delivery  # set afterwards, since each needs the other
 
     @classmethod
     def make(cls, **arguments: Any) -> "EnginesRun":
@@ -263,6 +268,7 @@ class EnginesRun:
         return defaults
 
     def _hash_power(self) -> list[Rate]:
+        """Return each node's hashes per second, so that equal miners meet the block interval; [] without mining."""
         if not self._protocol.seals:
             return []
         shares = [1] * (self._nodes - self._observers) + [0] * self._observers
@@ -271,9 +277,10 @@ class EnginesRun:
         )
 
     def _make_engine(self, index: int, chain: WorkChain, records: dict[bytes, bytes]) -> Engine:
+        """Create a node's engine for the world. `records` is the state that the engine has persisted."""
         node_id = self._ids[index]
-        active = index < self._nodes - self._observers
-        beneficiary = sha256(node_id).digest()[:20]
+        active = index < self._nodes - self._observers  # observers neither vote nor mine
+        beneficiary = sha256(node_id).digest()[:20]  # the address for its block rewards
         signer = self._signatures.signer(node_id)
         setup = EngineSetup(self._parameters, chain, signer, beneficiary, records, active)
         engine = self._protocol.make(setup, self._seal)
@@ -310,6 +317,7 @@ class EnginesRun:
         world = self.world
         alive = [node for node in world.nodes if node.alive]
         decisions: list[Decision] = []
+        # With BFT finality (`needs_certificate`) only final blocks count as decided; otherwise all up to the head do.
         tips = [node.chain.finalized if node.engine.needs_certificate else node.chain.head for node in alive]
         for number in range(1, min((tip.number for tip in tips), default=0) + 1):
             header, *others = [node.chain.canonical(number) for node in alive]

@@ -1,11 +1,12 @@
 """Base class of ledger reference models: simple, slow implementations of the documented rules.
 
-A *ledger* is the application that executes transactions. A model predicts the results of its `decode`, `admit` (to the
-mempool), `execute` and queries, without the ledger's code; `run_schedule` compares the two. The model also draws the
-test input. A *case* is a genesis, called its *setting*, and a sequence of blocks of *orders* (unencoded transactions).
+A *ledger* is the application that executes transactions. To find its bugs, `run_schedule` gives the same random input
+to the ledger and to a model, and compares the results. The model's `read`, `admit`, `perform` and `answers` predict the
+ledger's `decode`, `admit` (to the mempool, or *pool*), `execute` and `query`, without using its code.
 
-For each block, callers use `begin`, `take` for each order, `settle` and `finish`. A new ledger's model is optional: the
-ledger's conformance tests need none.
+The model also draws the input. A *case* is a genesis, called its *setting*, and a sequence of blocks of *orders*:
+unencoded transactions, typed `Any` because each model has its own `order_type`. For each block, callers use `begin`,
+`take` for each order, `settle` and `finish`. A model is optional: a ledger's conformance tests need none.
 """
 
 from abc import ABC, abstractmethod
@@ -23,7 +24,7 @@ ACCOUNTS = 5
 # Results of `Model.take`: the block lacks the gas for the order, or the order is invalid at this position.
 FULL = "full"
 REFUSED = "refused"
-# Block rewards to draw from, in wei.
+# Block rewards to draw from, in wei (the smallest unit of money). Repeating a value makes it more likely.
 REWARDS = (0, 0, 1, 2, 10**18, 2**128)
 
 
@@ -31,12 +32,12 @@ REWARDS = (0, 0, 1, 2, 10**18, 2**128)
 class Setting:
     """The ledger's part of a genesis, and the mempool limits if the case uses a pool."""
 
-    chain: int = 1
+    chain: int = 1  # the chain id
     base_fee: int = 0
     gas_limit: int = 30_000_000
-    parameters: Mapping[str, Any] = field(default_factory=dict)
-    alloc: Mapping[str, Any] = field(default_factory=dict)
-    pool: Mapping[str, int] = field(default_factory=dict)
+    parameters: Mapping[str, Any] = field(default_factory=dict)  # the ledger's own options
+    alloc: Mapping[str, Any] = field(default_factory=dict)  # the initial accounts, as in a genesis file
+    pool: Mapping[str, int] = field(default_factory=dict)  # empty if the case has no pool
 
 
 class Block(NamedTuple):
@@ -53,8 +54,8 @@ class Reading(NamedTuple):
 
     sender: bytes
     nonce: int | None
-    fee: int
-    gas: int
+    fee: int  # the offered price per gas; see `Model.price`
+    gas: int  # the most that it may use, for which the block must have room
     conflicts: tuple[bytes, ...] = ()
 
 
@@ -65,14 +66,14 @@ class Standing(NamedTuple):
     cost. A `futile` transaction could be included, but would fail.
     """
 
-    next_nonce: int | None
+    next_nonce: int | None  # None on a ledger without nonces
     funds: int
     cost: int
     futile: bool = False
 
 
 class Sent(NamedTuple):
-    """A well-formed order with its encoding."""
+    """An order that `Model.read` has accepted, with its encoding and that method's result."""
 
     order: Any
     raw: bytes
@@ -80,14 +81,14 @@ class Sent(NamedTuple):
 
 
 class Done(NamedTuple):
-    """Result of executing a transaction."""
+    """Result of an included transaction, which may still have failed, and the gas that it used."""
 
     succeeded: bool
     gas: int
 
 
 class Answer(NamedTuple):
-    """Expected result of a `query`."""
+    """A query of the ledger, by its name (`path`) and arguments, with the expected result."""
 
     path: str
     arguments: tuple[Any, ...]
@@ -95,10 +96,11 @@ class Answer(NamedTuple):
 
 
 class Model(ABC):
-    """Reference model of one chain of a ledger. `refuses` is true if genesis is invalid."""
+    """Reference model of one chain. A subclass holds the accounts, which it builds from the setting."""
 
+    # A subclass sets this if its setting is invalid. The ledger must then refuse genesis, and the case has no blocks.
     refuses = False
-    # The proposer ends a block after this many transactions did not fit.
+    # Once `take` has returned FULL this often in a block, `run_schedule` expects all further orders to be left out.
     patience = 1
     # The fewest and the most blocks of a case.
     blocks = (2, 4)
@@ -108,11 +110,11 @@ class Model(ABC):
     def __init__(self, setting: Setting) -> None:
         self.setting = setting
         self.base_fee, self.gas_limit = setting.base_fee, setting.gas_limit
-        self.block = Block(number=0, timestamp=0, beneficiary=bytes(20), reward=0)
-        # Gas used in the current block, and the total money that exists.
-        self.used = 0
+        self.block = Block(number=0, timestamp=0, beneficiary=bytes(20), reward=0)  # `begin` replaces it
+        self.used = 0  # gas, in the current block
+        # All money that exists, which is compared with the ledger's. `finish` adds rewards; subclasses do the rest.
         self.supply = 0
-        # Situations that the case has reached, for the coverage of a hunt.
+        # Subclasses count notable situations here by name, to show what the random cases have covered.
         self.happened: Counter[str] = Counter()
 
     @classmethod
@@ -136,11 +138,11 @@ class Model(ABC):
 
     @abstractmethod
     def perform(self, sent: Sent) -> Done | None:
-        """Execute an order; None if it cannot be included at this position."""
+        """Apply an order to the model's state; return None if a block cannot include it in this state."""
 
     @abstractmethod
     def pay(self, account: bytes, amount: int) -> None:
-        """Mint `amount` for an account."""
+        """Credit `amount` to an account. `finish` pays the block reward this way, and adds it to `supply` itself."""
 
     @abstractmethod
     def answers(self) -> Iterator[Answer]:
@@ -155,7 +157,7 @@ class Model(ABC):
         return sent.reading.fee
 
     def awaited(self, sent: Sent) -> bytes | None:
-        """Return the unconfirmed transaction for which an order without nonce must wait in the pool, if any."""
+        """Return the raw unconfirmed transaction for which an order without nonce must wait in the pool, if any."""
         return None
 
     def records(self) -> Mapping[bytes, bytes | None]:
@@ -198,6 +200,7 @@ class Model(ABC):
     def draw_block(self, random: Random) -> Block:
         """Draw the next block's time, beneficiary and reward."""
         time = self.block.timestamp + random.choice((0, 1, 12))
+        # The zero address, two sample accounts, and an address that is not one.
         beneficiary = random.choice((bytes(20), address(0), address(1), b"\x99" * 20))
         return Block(self.block.number + 1, time, beneficiary, random.choice(REWARDS))
 

@@ -1,13 +1,18 @@
 """Planted bugs of HotStuff-2: in the lock, the two-chain commit rule, quorums and timeouts.
 
-Each *mutant* monkey-patches the real code (`Swap`), and randomised tests must then report one of its `invariants`.
-`SAFETY` and `PROGRESS` list the checkers of agreement and of liveness. `source` says where the bug or the rule was
-published. HS-n are rules of spec/hotstuff.md.
+These bugs measure the randomised tests. Each `mutant(id, protocol, title, ...)` monkey-patches the real code by
+`Swap(owner, name, replacement)`, and a checker among its `invariants` must then fire. `SAFETY` and `PROGRESS` list the
+checkers of agreement and of liveness. `source` cites the bug or the rule; HS-n are rules of spec/hotstuff.md.
 
-A certificate's `word` is the vote that its quorum signed. `below` is the certificate that a proposal extends, or in a
-vote that certificate's view. A `Standpoint` reports a replica's highest certificate (`high`), and `Again` proposes a
-certified block once more. *Delta*, the assumed bound on message delays, scales the timeouts. A certificate's `rank` is
-its view, and an engine's `failures` counts the consecutive views that have ended without a certificate.
+The functions' docstrings describe the faulty behaviour. The correct protocol works as follows:
+
+- A view (`round` in messages) ends with a `Quorum` of votes, a *certificate*, or fails with one of timeouts. A quorum's
+  `word` is the message that its members signed. An engine's `failures` counts consecutive failed views.
+- An engine keeps its `certificates` by view (their `rank`), and reports the highest, `high`, in a `Standpoint`.
+- A leader proposes a child of a certified block, or that block `Again`, with the certificate in `below`. A vote's
+  `below` is only that certificate's view. It becomes the voter's *lock*: proposals on lower certificates are refused.
+- A block is final if its certificate is extended by one of the very next view. The two form a `Decision`.
+- *Delta*, the assumed bound on message delays, scales the timeouts. It grows when views fail on a slow network.
 """
 
 from dataclasses import replace
@@ -51,13 +56,13 @@ def _decide_with_gaps(self: HotStuffEngine) -> None:
 
 
 def _proves_with_gaps(self: HotStuffEngine, proof: Decision) -> bytes:
-    """Return the block that a proof finalises, without checking the proof."""
+    """Return the block that a proof names, without checking that its views are consecutive and its blocks linked."""
     return proof.first.word.block_hash
 
 
 def _on_standpoint_without_lock(self: HotStuffEngine, standpoint: Standpoint) -> None:
-    """Ignore the highest certificate in the message that ends a failed view."""
-    # `teller` is the peer that delivered the current message.
+    """Ignore the highest certificate that a peer reports, as if it had not been sent."""
+    # `teller` is the delivering peer. It is empty at start-up, when the engine restores its own stored standpoint.
     _on_standpoint(self, replace(standpoint, high=None) if self.teller else standpoint)
 
 
@@ -99,7 +104,7 @@ def _vote_for_each_block(self: HotStuffEngine, view: int, block_hash: bytes, bel
 def _delta_since_certificate(self: HotStuffEngine) -> int:
     """Double Delta for each consecutive failed view, and reset it at the first certificate."""
     parameters = self.parameters
-    return min(parameters.delta_cap_ms, parameters.delta_ms << min(self.failures, 32))
+    return min(parameters.delta_cap_ms, parameters.delta_ms << min(self.failures, 32))  # 32 only bounds the shift
 
 
 def _vote_unless_timed_out(self: HotStuffEngine, view: int, block_hash: bytes, below: int) -> None:
@@ -110,11 +115,12 @@ def _vote_unless_timed_out(self: HotStuffEngine, view: int, block_hash: bytes, b
 
 
 def _vote_unrecorded(self: HotStuffEngine, view: int, again: Again, header: Header) -> None:
-    """Vote for a fetched block without storing it."""
+    """Vote for a re-proposed block without first persisting it (`header`), so that a crash may lose it."""
     self._vote(view, again.below.word.block_hash, again.below.word.round)
 
 
-# Lock on every certificate that a replica has seen.
+# Lock on the highest known certificate, even without a vote on it. A Byzantine leader can then withhold a certificate,
+# and reveal it late so that replicas refuse the next proposal. R31 and R55 include this swap to get such failed views.
 _LOCK_ON_SIGHT = Swap(HotStuffEngine, "lock", property(lambda self: rank(self.high)))
 
 MUTANTS: tuple[Mutant, ...] = (
@@ -161,7 +167,7 @@ MUTANTS: tuple[Mutant, ...] = (
         invariants=SAFETY,
         swaps=(
             Swap(field_encodings, "decode_votes", _decode_without_quorum_check),
-            Swap(Speaker, "_check_quorums", lambda *_: None),
+            Swap(Speaker, "_check_quorums", lambda *_: None),  # the sender's check of its own messages
         ),
     ),
     mutant(

@@ -10,9 +10,9 @@ less than once in 10**8. Honest blocks that compete with other honest blocks (on
 Common prefix, quality and growth are checked only in runs without faults (the work that an offline node misses is not
 tracked) and with attackers below half. Total work and pace are always checked.
 
-The simulator calls a checker's `observe` when a node's head changes, and `finish` at the end. A `World` is the
-simulated network, with its elapsed ns in `kernel.now`. A `Subject` has the run's configuration and each node's chain
-(`view_of`). `report` records a violation at a node's index, or at -1 for the whole network.
+A block's *work* is its difficulty: the expected number of hashes to find it. A `Rate` is in hashes per second.
+A `World` is the simulated network of nodes (`hosts`), with its elapsed ns in `kernel.now`. A `Subject` has the run's
+configuration and each node's chain (`view_of`).
 """
 
 from collections import Counter
@@ -38,7 +38,7 @@ STRETCH_MIN = 20
 # the tolerated share.
 PREFIX_MIN = 12
 PREFIX_BEYOND = 24
-# A chain may have `PACE_HALVES` / 2 times the planned number of blocks.
+# `Pace` allows `PACE_HALVES` / 2 times the planned number of blocks, before margins. Halves keep this in integers.
 PACE_HALVES = 3
 
 
@@ -50,7 +50,7 @@ def main_head(world: World, subject: Subject) -> Header | None:
 
 
 def branch(world: World, subject: Subject) -> list[Header]:
-    """Return the main chain, newest first, without genesis."""
+    """Return the *main chain*: `main_head` and its stored ancestors, newest first, without genesis."""
     head = main_head(world, subject)
     if head is None:
         return []
@@ -71,7 +71,12 @@ def miner_tag(header: Header) -> bytes:
 
 
 class _Backbone(Base):
-    """Base class that tracks parameters, hash powers and the blocks that honest nodes found."""
+    """Base class that collects the blocks that honest nodes mined, including those later reverted.
+
+    The simulator calls `observe` for each notice of a node, and `finish` at the end. A `NewHead` notice lists the
+    headers `added` to and `removed` from the node's chain. The inherited `report` records a violation under the
+    checker's `name`, at a node's index or at -1 for the whole network.
+    """
 
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
@@ -84,11 +89,11 @@ class _Backbone(Base):
         if isinstance(notice, NewHead) and host.honest:
             tag = host.node_id[:TAG_BYTES]
             for header in notice.added:
-                if miner_tag(header) == tag:
+                if miner_tag(header) == tag:  # the node has adopted a block that it mined itself
                     self.honest_blocks.setdefault(header.number, {})[header.hash] = header.difficulty
 
     def bounds_apply(self) -> bool:
-        """Return whether quality and growth are guaranteed in this run."""
+        """Return whether honest miners work all the time, as common prefix, quality and growth assume."""
         # Without `mine_empty`, honest miners are idle while no transaction waits.
         return not self.subject.config.faults and self.parameters.mine_empty
 
@@ -130,13 +135,13 @@ class ChainQuality(_Backbone):
 def most_of_attackers(found: int, byzantine: int, honest: int) -> int:
     """Return the most blocks that attackers may have while honest miners find `found`.
 
-    `byzantine` and `honest` are the hash powers of the attackers and the honest miners; `byzantine` must be the
-    smaller.
+    This is the bound that `ChainQuality` derives, with n = `found` and r = `byzantine` / `honest`, the ratio of the
+    hash powers. It needs r < 1, or the loop would not end.
     """
     mean = found * byzantine // honest
-    deviation = isqrt(found * byzantine * (honest + byzantine)) // honest + 1
+    deviation = isqrt(found * byzantine * (honest + byzantine)) // honest + 1  # sqrt(n r (1 + r)), rounded up
     # The shortest hidden lead whose probability is about 1 in 10**8.
-    lead, odds = 0, 10**8
+    lead, odds = 0, 10**8  # `odds` is 10**8 * r**lead, rounded down at each step
     while byzantine and odds > 1:
         odds = odds * byzantine // honest
         lead += 1
@@ -146,10 +151,10 @@ def most_of_attackers(found: int, byzantine: int, honest: int) -> int:
 class CommonPrefix(_Backbone):
     """Invariant: no honest node reverts more than k blocks at once.
 
-    k is the depth at which a double spend succeeds once in 10**9 tries. For the attackers' share, honest power that was
-    lost in forks between honest miners does not count. k is at least `PREFIX_MIN`, which such forks do not reach. Above
-    a share of 45 % nothing is checked, unless the run declares that it exceeds the protocol's tolerance (`beyond`); k
-    is then `PREFIX_BEYOND`.
+    k is the depth at which a double spend succeeds once in 10**9 tries (`safe_depth`), and at least `PREFIX_MIN`, to
+    allow for forks between honest miners. Such forks also waste honest power, which raises the attackers' share.
+    Above a share of 45 %, `safe_depth` has no answer and nothing is checked. But a run that deliberately exceeds the
+    protocol's tolerance (`config.beyond`) then gets k = `PREFIX_BEYOND`, so that a successful attack is reported.
     """
 
     name = "common-prefix"
@@ -171,7 +176,7 @@ class CommonPrefix(_Backbone):
 
     def _depth_limit(self, world: World) -> int | None:
         """Return k, or None if there is no limit."""
-        honest, byzantine = whole_parts(self.hash_powers(world))
+        honest, byzantine = whole_parts(self.hash_powers(world))  # integers with the same ratio
         if honest < ROUNDING_PARTS:  # scale small numbers up, so that rounding `effective` down loses little
             honest, byzantine = honest * ROUNDING_PARTS, byzantine * ROUNDING_PARTS
         found = sum(map(len, self.honest_blocks.values()))
@@ -193,6 +198,7 @@ class ChainGrowth(_Backbone):
         if not self.bounds_apply() or not headers:
             return
         honest, _ = self.hash_powers(world)
+        # At each height, all honest blocks but the hardest count as lost.
         lost_work = sum(sum(found.values()) - max(found.values()) for found in self.honest_blocks.values())
         # The hashes needed for a block have a variance of about its difficulty squared.
         variance = sum(difficulty**2 for found in self.honest_blocks.values() for difficulty in found.values())
@@ -214,6 +220,7 @@ class WorkDone(_Backbone):
         work = sum(header.difficulty for header in headers)
         variance = sum(header.difficulty**2 for header in headers)
         hardest = max((header.difficulty for header in headers), default=0)
+        # All hashes of the run, plus a margin for luck. As in `ChainGrowth`, a block's variance is its work squared.
         most_work = sum(self.hash_powers(world)) * world.kernel.now // SECOND + DEVIATIONS * (isqrt(variance) + hardest)
         if work > most_work:
             self.report(world, -1, f"the chain claims work {work}; at most {most_work} was possible")
@@ -246,6 +253,7 @@ class Pace(_Backbone):
             # `world.epoch` is the time at which the run started.
             chain_time_s = max(header.timestamp for header in blocks) - world.epoch // SECOND
             planned = max(world.kernel.now // SECOND, chain_time_s) // parameters.block_interval_s
+            # Blocks arrive as a Poisson process, so the standard deviation of their number is the root of its mean.
             limit = planned * PACE_HALVES // 2 + future_blocks + DEVIATIONS * isqrt(max(1, planned))
             if height > limit:
                 self.report(world, host.index, f"{height} blocks where {planned} were planned, at most {limit}")
