@@ -1,10 +1,14 @@
-"""In-memory `ChainView` without execution, for exams, tests and engine-only simulations.
+"""An in-memory blockchain on which tests and simulations run a consensus engine without a ledger or database.
 
-A transaction is any non-empty byte string, valid once per branch. The state root is a running hash, so two chains agree
-on it exactly if they include the same transactions in the same order.
+Nothing is executed: a transaction is any non-empty byte string, valid once per branch. The state root is a running hash
+of the blocks' bodies, so two branches agree on it exactly if they have the same transactions, block by block.
 
-`engine.contract.ChainView` documents the methods that a consensus engine calls. The *host* is the test or simulator
-that carries out the engine's effects; *exams* are the conformance tests of protocols.
+The engine uses the methods of `engine.contract.ChainView`. The *host*, the test or simulator, carries out the engine's
+decisions. A block passes through three stages:
+
+1. Stored: the engine's `build` or `check` adds it to the block tree, which is never pruned.
+2. Canonical: the host's `adopt` makes it or a descendant the head. Its transactions leave the mempool.
+3. Final: the host's `finalize` records it with its *certificate*, the engine's proof, which is opaque here.
 """
 
 from collections.abc import Callable, Container, Mapping, Sequence
@@ -39,7 +43,7 @@ def light_root(transactions: Sequence[bytes]) -> bytes:
 
 
 def moved(header: Header, parent: Header, transactions: Sequence[bytes]) -> Header:
-    """Return `header` moved onto `parent`, with the matching state root."""
+    """Return `header`, whose body is `transactions`, as a child of another `parent`. Used to forge proposals."""
     root = keccak256(parent.state_root + light_root(transactions))
     return replace(header, parent_hash=parent.hash, number=parent.number + 1, state_root=root)
 
@@ -63,10 +67,10 @@ class LightChain:
         self.head = self.genesis
         self.finalized = self.genesis
         self._blocks: dict[bytes, Block] = {self.genesis.hash: Block(self.genesis)}
-        self._certificates: dict[bytes, bytes] = {}
-        self._canonical: dict[int, Header] = {self.genesis.number: self.genesis}
-        # The validator registry, the same at every block; set it before the engine starts. Each entry of `rolls`
-        # replaces it from the block number in its key onwards.
+        self._certificates: dict[bytes, bytes] = {}  # by block hash, like `_blocks`
+        self._canonical: dict[int, Header] = {self.genesis.number: self.genesis}  # the head's branch, by number
+        # With no state to read them from, the host supplies the validators. It sets `roll`, the initial ones, before
+        # the engine starts. `rolls` has later changes: {10: others} makes `members` return `others` from block 10 on.
         self.roll: tuple[Member, ...] = ()
         self.rolls: Mapping[int, tuple[Member, ...]] = {}
         # The block number of each transaction on the head's branch.
@@ -100,7 +104,7 @@ class LightChain:
         return bool(self._candidates(parent, 1))
 
     def waiting(self, without: Container[bytes], of: Callable[[bytes], bool]) -> tuple[bytes, ...]:
-        # `of` selects senders by address, and `without` holds the hashes of transactions to skip.
+        """Return the oldest pooled transactions whose sender `of` accepts and whose hash is not in `without`."""
         chosen = (item for item in self.pool if of(light_sender(item)) and keccak256(item) not in without)
         return tuple(islice(chosen, LIGHT_BLOCK_TRANSACTIONS))
 
@@ -108,14 +112,17 @@ class LightChain:
         return any(light_sender(item) == account for item in self.pool)
 
     def sends(self, block_hash: bytes, account: bytes) -> bool:
+        """Return whether the block has a transaction from `account`."""
         return any(light_sender(item) == account for item in self._blocks[block_hash].transactions)
 
     def build(self, parent: Header, draft: Draft) -> Block:
+        """Build and store a child of `parent`. The head and the mempool stay as they are."""
         if parent.hash not in self._blocks:
             raise Misuse(
                 f"building on unknown block {parent.number}: build() needs a parent that this chain has stored"
             )
         # The draft holds the engine's choices. It lists transactions only if consensus has already ordered them.
+        # Such a list may have empty, repeated or already included ones, which are dropped as `check` would refuse them.
         if draft.transactions is None:
             transactions = tuple(self._candidates(parent, draft.transactions_max or LIGHT_BLOCK_TRANSACTIONS))
         else:
@@ -139,6 +146,7 @@ class LightChain:
         return block
 
     def check(self, block: Block) -> None:
+        """Validate and store a block. FalseBody blames only the body: the header may be valid with another one."""
         if block.hash in self._blocks:
             return
         parent = self.header(block.parent_hash)
@@ -165,7 +173,7 @@ class LightChain:
             self.pool[transaction] = None
 
     def adopt(self, block_hash: bytes) -> None:
-        """Make a known block the head, whatever branch it is on."""
+        """Make a stored block the head, whatever branch it is on. Nothing here keeps it from reverting final blocks."""
         block = self._blocks[block_hash]
         added: list[Block] = []
         while not self._is_canonical(block.header):
@@ -200,7 +208,7 @@ class LightChain:
         self._certificates[self._blocks[block_hash].hash] = certificate
 
     def durable_copy(self) -> "LightChain":
-        """Return the chain after a crash: the final branch and its certificates."""
+        """Return what survives a simulated crash: the final branch and its certificates, with an empty mempool."""
         return self.as_of(self.finalized, self.finalized, self._certificates)
 
     def as_of(self, head: Header, final: Header, certificates: Mapping[bytes, bytes]) -> "LightChain":
@@ -224,7 +232,7 @@ class LightChain:
 
     def _executed_before(self, parent: Header) -> Callable[[bytes], bool]:
         """Return a test for whether a transaction is in `parent` or its ancestors."""
-        # Collect the transactions between `parent` and `fork_height`, where it joins the head's branch.
+        # `included` covers only the head's branch, which `parent` shares up to `fork_height`. Collect the rest.
         side_branch: set[bytes] = set()
         ancestor: Block | None = self._blocks[parent.hash]
         while ancestor is not None and not self._is_canonical(ancestor.header):

@@ -4,7 +4,15 @@ A backup is a *row file*: a manifest that describes the chain, and then (table, 
 `belongs` selects the rows. A backup has neither the node's key nor its *voting record*, the stored votes that keep a
 validator from contradicting itself: an old record would look complete, and another node's would be wrong.
 
-A restore builds and verifies the database in a staging folder, and then renames that folder.
+Both directions work under a temporary name and rename at the end, so a crash leaves no half result in place.
+`write_backup` makes a backup. A restore takes three steps, of which the verification is up to the caller:
+
+    with restoring(data_dir, options) as store:  # an empty database in a staging folder
+        load_rows(reader, store, progress)
+        ...  # verify the chain in `store`; an exception discards it
+
+A node may *prune* (delete) old blocks and headers. The row WEIGHT_KEY has the total fork-choice weight of the head's
+branch. It is carried over only for a pruned chain; otherwise it follows from the headers.
 """
 
 import os
@@ -61,11 +69,12 @@ def write_backup(database: Path, file: Path, progress: Progress) -> dict[str, An
     Returns the manifest and the additional key `kept`: the path to which `write_row_file` has moved an earlier backup,
     or None.
     """
-    store, identity = open_existing(database)
+    store, identity = open_existing(database)  # read-only; `identity` names its chain and storage format
     with closing(store), explain_os_errors(file):
         if store.get(Table.META, GENESIS_KEY) is None:
             raise StoreRefused(f"{database}: has no chain; a tracker's database needs no backup")
-        if next(iter(store.scan(Table.CONSENSUS, b"dev/", b"dev0")), None):  # any key with the prefix `dev/`
+        # `scan` takes a range of keys. "0" follows "/" in ASCII, so this finds any key with the prefix `dev/`.
+        if next(iter(store.scan(Table.CONSENSUS, b"dev/", b"dev0")), None):
             raise StoreRefused(f"{database}: belongs to a development chain; stop it and copy its folder instead")
         archive = Archive(store)
         # `Archive` reads the stored blocks. Its `need_` methods raise StoreDamaged if a row is missing.
@@ -83,20 +92,22 @@ def write_backup(database: Path, file: Path, progress: Progress) -> dict[str, An
             "grants": sum(1 for _ in store.scan(Table.META, GRANTS, end_of(GRANTS))),
         }
         preserved = write_row_file(file, store, manifest, _backup_rows(store, progress))
-    note_backup(database)
+    note_backup(database)  # records the time of the last backup in the database's folder
     return manifest | {"kept": preserved and str(preserved)}
 
 
 def write_row_file(file: Path, store: RocksStore, manifest: Mapping[str, Any], rows: Iterable[Row]) -> Path | None:
-    """Write rows of `store` atomically. Replaces only a file of the same kind whose chain the store continues.
+    """Write a backup or state snapshot of `store` to `file`, atomically. Raises StoreRefused, OSError.
 
-    If that file has history that the new one lacks, it gets another name, which is returned.
-    Raises StoreRefused, OSError.
+    An existing file is replaced only if it has the same `kind`, and the store continues its chain: the same genesis, at
+    least as many blocks, and no conflict with its last final block. If more of its history would be lost than routine
+    pruning drops between two backups, it is first moved aside, and its new path is returned. Otherwise returns None.
     """
     target = follow_link(file)
     if target.resolve().parent == store.path.resolve():
         raise StoreRefused(f"{file}: is in the database's folder; choose a path outside that folder")
     hash_at = Archive(store).canonical  # maps a height to the hash of this chain's block there
+    # `check_replaced` applies the rules above and changes nothing. This first call refuses before the long write.
     check_replaced(file, target, manifest, hash_at)
     temporary = temporary_in(target.parent)
     try:
@@ -115,10 +126,9 @@ def write_row_file(file: Path, store: RocksStore, manifest: Mapping[str, Any], r
 
 def _backup_rows(store: RocksStore, progress: Progress) -> Iterator[Row]:
     """Yield the (table, key, value) rows that go into a backup, and report the progress in rows."""
-    total = sum(table.keys or 0 for table in table_stats(store))
+    total = sum(table.keys or 0 for table in table_stats(store))  # only an estimate: `count` may exceed it
     rows = ((table, key, value) for table in Table for key, value in store.scan(table) if belongs(table, key))
-    # If no header is pruned, the chain's total fork-choice weight follows from the headers, so its row is omitted.
-    if not read_kept(store).header:  # the number of the lowest unpruned header
+    if not read_kept(store).header:  # the number of the lowest unpruned header, so 0 means that none is pruned
         rows = (row for row in rows if row[:2] != (Table.META, WEIGHT_KEY))
     for count, row in enumerate(rows):
         if not count % _STEP_ROWS:
@@ -130,7 +140,8 @@ def _backup_rows(store: RocksStore, progress: Progress) -> Iterator[Row]:
 def restoring(data_dir: Path, options: StoreOptions) -> Iterator[RocksStore]:
     """Yield an empty store, which becomes the folder's database unless the caller raises. Raises StoreRefused.
 
-    The new database's voting record is marked as lost, so a validator does not sign with it.
+    The node may have cast votes that the new database does not know. So its voting record is marked as lost, which
+    keeps a validator from signing until its seat is renewed (`node.consensus.lost_record`).
     """
     database, staging = data_dir / "db", data_dir / STAGING
     with explain_os_errors(data_dir):
@@ -142,10 +153,10 @@ def restoring(data_dir: Path, options: StoreOptions) -> Iterator[RocksStore]:
                     shutil.rmtree(staging)  # left by a restore that was killed
                 with closing(RocksStore(staging, options=options)) as store:
                     yield store
-                    mark_lost(store, os.urandom(RANDOM_BYTES))  # the salt of the code that permits signing again
+                    mark_lost(store, os.urandom(RANDOM_BYTES))  # the random bytes tell this loss from any other
                     store.sync()
-                begin_series(staging)  # tells later backups apart from those before this restore
-                _check_no_database(database)
+                begin_series(staging)  # writes a new label, which tells later backups from those before this restore
+                _check_no_database(database)  # again: a node may have started meanwhile
                 move_folder(staging, database)  # fails if a node has just put files there
             finally:
                 shutil.rmtree(staging, ignore_errors=True)
@@ -153,14 +164,16 @@ def restoring(data_dir: Path, options: StoreOptions) -> Iterator[RocksStore]:
 
 def _check_no_database(database: Path) -> None:
     """Raise StoreRefused unless a restore may create the folder `database`."""
-    finish_swap(database.parent)  # an interrupted replacement must not look like a missing database
+    # A crash while one database replaced another can leave no `db` folder. Do the outstanding rename before looking.
+    finish_swap(database.parent)
     if holder := lock_holder(database):
         raise StoreRefused(f"{database}: in use by a running node, {process_called(holder)}; nothing was changed")
     if (database.parent / "CURRENT").exists():  # every RocksDB folder has this file
         raise StoreRefused(
             f"{database.parent}: is a database folder itself; restore into a node's data_dir that has no database yet"
         )
-    if database.is_symlink() or (database.exists() and visible(database)):  # `visible` ignores hidden files
+    # A folder that is empty but for hidden files passes: `visible` looks for the other entries.
+    if database.is_symlink() or (database.exists() and visible(database)):
         raise StoreRefused(
             f"{database}: exists, and a restore never replaces a database, which has the node's voting record. "
             "If `raclette db check` finds it damaged, move it away first"

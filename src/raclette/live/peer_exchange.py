@@ -1,15 +1,17 @@
 """Peer exchange: linked peers tell each other where they and their other peers listen.
 
-Without a tracker, peers that all joined through one peer would lose each other when it leaves. Each peer sends a
-signed record of its own address to its links, and passes on the records of peers that it is linked with now. A peer
-dials those that it hears of until it has `LINKS_MAX` links.
+Without a *tracker* (a directory server), peers of `raclette.library` that all joined through one peer would lose each
+other when it leaves. So they gossip addresses: if A and C are connected only to B, then B passes each one's address to
+the other, and they dial each other. `on_frame` stores what arrives; the periodic `announce_and_dial` acts on it.
 
-Records and frames are those of the tracker's service; peers of older versions do not read them from a peer. A record is
-signed by the node whose address it has, so no peer can invent one for another. An attacker can make any number of keys,
-so records are evicted and dialled at random, and inbound links alone never stop a peer from dialling.
+- A *link* is an open connection. A `peer` or `node_id` is a node's public key.
+- A *record* is a node's name and address, signed by that node, so no peer can invent one for another. The one with the
+  higher `sequence` is newer. A peer sends only its own record and those of the peers that it is linked with now.
+- A *learned* peer is one that this module has told the transport to dial. The transport then keeps dialling it, also
+  after a lost link, from `want` until `unwant`.
 
-The peers of `raclette.library` use this module. A *tracker* is a directory server of peers. Of two records of one node,
-the one with the higher `sequence` is newer. The transport keeps dialling a peer from `want` until `unwant`.
+An attacker can make any number of keys, so records are evicted and dialled at random, and inbound links alone never
+stop a peer from dialling. The frames are the tracker's `Announce`; older versions do not read them from a peer.
 """
 
 import asyncio
@@ -31,7 +33,7 @@ CHECK_INTERVAL_S = 1.0  # between two calls of `announce_and_dial`
 # A peer with LINKS_MAX links dials no further learned address, unless it has opened fewer than DIALLED_MIN of them
 # itself. That keeps an attacker's inbound links from isolating it. Inbound links are still accepted.
 LINKS_MAX, DIALLED_MIN = 16, 4
-# The most records kept, and the most that one peer may supply, since each costs a signature check.
+# The most records kept, and how many of them one peer may supply about others, since each costs a signature check.
 RECORDS_MAX, RECORDS_PER_PEER = 256, 64
 # A learned peer that is unreachable for this long is forgotten.
 GIVE_UP_SECONDS = 300.0
@@ -49,15 +51,16 @@ class PeerExchange:
         self._chain_id = chain_id
         self._transport = transport
         self._signer = signer
-        self._records: dict[bytes, PeerRecord] = {}
+        self._records: dict[bytes, PeerRecord] = {}  # node id -> its newest record; never our own
         # Node id -> the peer from which its record came.
         self._sources: dict[bytes, bytes] = {}
         # peer -> signatures of the records that it has had from us or given to us.
         self._exchanged: dict[bytes, set[bytes]] = {}
-        # Peers dialled because of learned records -> when they were last linked.
+        # Learned peer -> monotonic time (s) at which it was last seen linked or, before that, first dialled.
         self._learned: dict[bytes, float] = {}
         # Node id -> changes of its record since records were last repeated.
         self._changes: Counter[bytes] = Counter()
+        # When the current period of REPEAT_SECONDS began, and when `announce_and_dial` last ran.
         self._repeated_at = self._checked_at = time.monotonic()
         self._avoided: set[bytes] = set()
         self._own: PeerRecord | None = None  # the cached result of `_own_record`
@@ -73,7 +76,7 @@ class PeerExchange:
             self._task.cancel()
 
     def named(self, name: str | bytes) -> list[bytes]:
-        """Return the node ids of the peers whose record has this name, linked or not."""
+        """Return the node ids of the peers whose record has this name, linked or not. Bytes match no name."""
         return [node_id for node_id, record in self._records.items() if record.name == name]
 
     def record_of(self, peer: bytes) -> PeerRecord | None:
@@ -81,7 +84,7 @@ class PeerExchange:
         return self._records.get(peer)
 
     def avoid(self, peer: bytes) -> None:
-        """Do not dial this peer at a learned address."""
+        """Start no dialling of this peer. To stop what has begun, the caller must also `unwant` it at the transport."""
         self._avoided.add(peer)
         self._learned.pop(peer, None)
 
@@ -90,7 +93,7 @@ class PeerExchange:
         self._avoided.discard(peer)
 
     def on_frame(self, peer: bytes, frame: bytes) -> None:
-        """Read a frame of the tracker's service from a linked peer. Raises PeerFault."""
+        """Store the record that a linked peer announces, if it is news and within the limits. Raises PeerFault."""
         parsed = parse(frame)
         if parsed.WhichOneof("body") != "announce" or peer not in self._linked():
             return
@@ -99,6 +102,7 @@ class PeerExchange:
         if node_id == self._signer.public_key or (known is not None and known.sequence >= message.sequence):
             return
         records_from_peer = sum(source == peer for source in self._sources.values())
+        # The quota applies neither to the peer's own record nor to updates, which CHANGES_MAX limits instead.
         if node_id != peer and known is None and records_from_peer >= RECORDS_PER_PEER:
             return
         if known is not None and self._changes[node_id] >= CHANGES_MAX:
@@ -120,9 +124,9 @@ class PeerExchange:
         self._checked_at = now
         if now - self._repeated_at >= REPEAT_SECONDS:
             self._repeated_at = now
-            self._exchanged.clear()
+            self._exchanged.clear()  # makes `_announce` send everything again
             self._changes.clear()
-        # Limit `_exchanged` to linked peers, and to the signatures of records that are still current.
+        # Give each linked peer an entry, as `_announce` expects. Drop those of other peers, and outdated signatures.
         current = {record.signature for record in self._records.values()}
         if self._own is not None:
             current.add(self._own.signature)
@@ -132,14 +136,13 @@ class PeerExchange:
                 self._announce(record, linked)
         self._dial(linked)
 
-    # -- inside
-
     async def _run_periodically(self) -> None:
         while True:
             await asyncio.sleep(CHECK_INTERVAL_S)
             self.announce_and_dial()
 
     def _linked(self) -> tuple[bytes, ...]:
+        """Return the node ids of the linked peers, without trackers."""
         return tuple(link.hello.node_id for link in self._transport.links() if link.hello.role is Role.NODE)
 
     def _announce(self, record: PeerRecord, peers: tuple[bytes, ...]) -> None:
@@ -150,6 +153,7 @@ class PeerExchange:
         for peer in receivers:
             self._exchanged[peer].add(record.signature)
         if receivers:
+            # `id` serves the acknowledgements of the tracker's protocol; `on_frame` ignores it.
             frame = encode(announce=wire.Announce(id=sha256(record.signature), record=record.to_wire()))
             # `Lane.BLOCKS` is the send queue of middle priority, and the string is a label for traffic statistics.
             self._transport.send(receivers, Lane.BLOCKS, frame, "peer-exchange", Service.TRACKER)
@@ -161,6 +165,7 @@ class PeerExchange:
             if peer in self._learned:
                 self._learned[peer] = now
         wanted = {address.node_id for address in self._transport.wanted}  # the transport already dials these
+        # Count the outbound links, for DIALLED_MIN.
         dialled = sum(link.dialled and link.hello.role is Role.NODE for link in self._transport.links())
         dialled += len(self._learned.keys() - set(linked))  # dials in progress count too
         for node_id, record in _RANDOM.sample(list(self._records.items()), len(self._records)):
@@ -179,6 +184,7 @@ class PeerExchange:
 
     def _evict_record(self) -> bool:
         """Forget a random unused record of the source that has supplied the most; return False if all are in use."""
+        # Taking from the largest source makes a flooding peer displace its own records first.
         used = {*self._linked(), *self._learned}
         unused = [node_id for node_id in self._records if node_id not in used]
         by_source = Counter(self._sources[node_id] for node_id in unused)
@@ -193,13 +199,13 @@ class PeerExchange:
             mapping.pop(node_id, None)
 
     def _own_record(self) -> PeerRecord | None:
-        """Sign a new record when our address has changed; None if others cannot dial us."""
+        """Return our record, signed anew if our address has changed; None if others cannot dial us."""
         host, port = self._transport.reachable_at()
         if not host:
             return None
         if self._own is None or (self._own.host, self._own.port) != (host, port):
             node_id, name = self._signer.public_key, self._transport.hello.name
-            # The empty field is the optional key of an account for payments.
+            # `b""` omits the key of an account for payments. The clock keeps `sequence` rising across restarts.
             record = PeerRecord(self._chain_id, node_id, name, b"", host, port, sequence=time.time_ns())
             self._own = record.signed(self._signer)
         return self._own

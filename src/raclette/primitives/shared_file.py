@@ -8,11 +8,17 @@ The record is JSON, so that every node, explorer and program treats it as ordina
     "name": text                                                    optional, only of files that are not encrypted
     "keys": [0x-text, ...], "keyHash": 64 hex digits                only of encrypted files
 
-An encrypted file has its own 32-byte key. For each reader and the author, the key is sealed as a memo (`sealed_memos`)
-under a nonce that no transaction can have, so it cannot be confused with a payment's memo. To *seal* is to encrypt for
-one account's public key. The record does not name the readers: each tries every sealed key. `keyHash`, the key's
-SHA-256, ensures that all readers get the same key. Without it, an author could show them different contents, since a
-ciphertext of ChaCha20-Poly1305 can be crafted to be valid under several keys.
+To restrict who can read a file, the author encrypts it with a fresh 32-byte *file key*, and *seals* that key for each
+reader: encrypts it to the public key of the reader's account. The caller combines these steps:
+
+- Sharing: pass `name_header(name)` and the content through a `PieceCipher`, and store the output. Then publish
+  `SharedFile(its hash, its size).with_key(...).encode()`.
+- Reading: `SharedFile.decode`, `open_key`, a decrypting `PieceCipher`, and `split_name`. Fetching the stored bytes and
+  comparing them with `sha256` is left to the caller.
+
+The record does not name the readers: each tries every sealed key. `keyHash`, the file key's SHA-256, ensures that all
+readers get the same key. Without it, an author could show them different contents, since a ciphertext of
+ChaCha20-Poly1305 can be crafted to be valid under several keys.
 
 The plaintext is the file's name (one length byte, then UTF-8) and its content. Each piece of 64 KiB is encrypted with
 ChaCha20-Poly1305 under the nonce: piece number (11 bytes), 1 for the last piece or else 0 (1 byte). This is the STREAM
@@ -33,7 +39,7 @@ from raclette.primitives.keys import AccountKey
 from raclette.primitives.sealed_memos import open_sealed, seal
 from raclette.primitives.units import KIBIBYTE
 
-FORMAT = 1
+FORMAT = 1  # the record's version, in its field "sharedFile"
 KEY_BYTES = 32
 PIECE_BYTES = 64 * KIBIBYTE
 # Maximum characters of a link, and maximum UTF-8 bytes of a name, which is the usual limit of file systems.
@@ -46,9 +52,10 @@ KEYS_MAX = 50
 RECORD_BYTES_MAX = 16 * KIBIBYTE
 # The largest file size in a record. JSON parsers that use doubles still read it exactly.
 SIZE_MAX = 2**53 - 1
-# The transaction nonce under which file keys are sealed. Real transactions have lower nonces (EIP-2681).
+# `seal` also encrypts the messages (memos) in payments, and binds each to its transaction's nonce, the sender's
+# counter. No transaction has this nonce (EIP-2681), so a sealed key cannot pass for a memo. Unrelated to piece nonces.
 _KEY_SEALING_NONCE = 2**64 - 1
-_TAG_BYTES = 16
+_TAG_BYTES = 16  # the authentication tag that encryption appends to each piece
 _SHA256 = re.compile("[0-9a-f]{64}")
 _HEX = re.compile("0x(?:[0-9a-f]{2})+")
 
@@ -65,11 +72,11 @@ class SharedFile(NamedTuple):
 
     @property
     def summary(self) -> str:
-        """Name and size, for lists. The name may hold any character."""
+        """Name and size, for display. The name is untrusted and not escaped: it may hold control characters."""
         return f"{self.name or ('encrypted file' if self.keys else 'file')}, {self.size:,} bytes"
 
     def encode(self) -> bytes:
-        """Return the on-chain form: JSON with sorted keys."""
+        """Return the on-chain form: JSON with sorted fields, omitting empty ones. Only `decode` checks the limits."""
         record = {"sharedFile": FORMAT, "sha256": self.sha256, "size": self.size}
         keys = ["0x" + key.hex() for key in self.keys]
         extras = {"link": self.link, "name": self.name, "keys": keys, "keyHash": self.key_hash}
@@ -79,7 +86,7 @@ class SharedFile(NamedTuple):
 
     @classmethod
     def decode(cls, data: bytes) -> "SharedFile":
-        """Parse an untrusted record.
+        """Parse an untrusted record. Only types and sizes are checked, so `link` and `name` may be any text.
 
         Raises DecodeError: "no-shared-file" (other data), "shared-file-format" (newer), "bad-shared-file" (bad value).
         """
@@ -106,7 +113,7 @@ class SharedFile(NamedTuple):
         return cls(str(digest), size, link, name, tuple(bytes.fromhex(key[2:]) for key in keys), key_hash)
 
     def with_key(self, file_key: bytes, *, author: AccountKey, readers: Iterable[bytes], chain_id: int) -> "SharedFile":
-        """Add the file key, sealed for the author and `readers` (33-byte public keys).
+        """Return a copy with the file key sealed for the author and `readers` (33-byte public keys).
 
         The sealed keys are sorted, so their order does not reveal whose they are. Raises DecodeError for an invalid
         public key.
@@ -119,7 +126,10 @@ class SharedFile(NamedTuple):
         return self._replace(keys=tuple(sorted(keys)), key_hash=sha256(file_key).hexdigest())
 
     def open_key(self, reader: AccountKey, *, chain_id: int, author: bytes) -> bytes:
-        """Return the file key; `author` signed the record. Raises DecodeError if `reader` has no sealed key."""
+        """Return the file key. Raises DecodeError if none that matches `key_hash` is sealed for `reader`.
+
+        `author` is the address of the account that published the record.
+        """
         for sealed in self.keys:
             try:
                 key = open_sealed(
@@ -130,7 +140,7 @@ class SharedFile(NamedTuple):
                     receiver=reader.address,
                     nonce=_KEY_SEALING_NONCE,
                 )
-            except DecodeError:
+            except DecodeError:  # sealed for another reader, or damaged
                 continue
             if len(key) == KEY_BYTES and sha256(key).hexdigest() == self.key_hash:
                 return key
@@ -138,7 +148,10 @@ class SharedFile(NamedTuple):
 
 
 class PieceCipher:
-    """A streaming encryptor or decryptor that buffers at most one piece. Use each key for one file only."""
+    """A streaming encryptor or decryptor: call `feed` with chunks of any size, then `finish` once.
+
+    Encrypt only one file with each key, since the nonces of every file count from 0.
+    """
 
     def __init__(self, key: bytes, *, decrypts: bool = False) -> None:
         cipher = ChaCha20Poly1305(key)
@@ -182,7 +195,7 @@ def name_header(name: str) -> bytes:
 
 def split_name(data: bytes) -> tuple[str, bytes]:
     """Split decrypted data, which must include the whole name, into name and content. Raises DecodeError."""
-    end = 1 + data[0] if data else 1
+    end = 1 + data[0] if data else 1  # past the length byte and the name; empty data fails the next check
     if len(data) < end:
         raise DecodeError("bad-shared-file", "the encrypted file has no name")
     return data[1:end].decode(errors="replace"), data[end:]

@@ -1,13 +1,16 @@
 """Nodes of a Merkle-Patricia trie and their encoding.
 
-Source: Ethereum Yellow Paper, appendices C (hex-prefix) and D (trie). As in geth, a path has one byte per nibble and
-ends with the terminator 16. Keys are then prefix-free, and a branch's value is its child 16, a leaf with an empty path.
+The trie is a key-value map whose root hash commits to all its contents (Ethereum Yellow Paper, appendices C and D).
+A lookup follows the key's nibbles (hex digits). The keys 0x12 and 0x13, for example, give an `Extension` for the shared
+nibble 1, which leads to a `Branch`, whose children 2 and 3 are each a `Leaf`.
 
-A node's `ref` is the RLP item that represents it in its parent: its encoding if shorter than 32 bytes, else its hash.
-An unloaded child is None; nodes are immutable except for loading children.
+- A *path* has one byte per nibble. As in geth, a key's path ends with the terminator 16: 0x12 becomes (1, 2, 16). No
+  key's path is then a prefix of another's, and a key that ends at a branch is its child 16, a leaf with an empty path.
+- A *ref* is the RLP item that stands for a node in its parent's encoding: the node's own encoding if that is shorter
+  than 32 bytes, else its hash, which takes 33 bytes with the RLP prefix.
 
-A branch is kept encoded, because one string is copied and hashed much faster than seventeen. Small subtrees are also
-packed into one string: see `subtrees`.
+A parent always has its children's refs, but a child itself is None until other modules load it. Nodes are otherwise
+immutable. A branch is kept encoded, because one string is copied and hashed much faster than seventeen.
 
 RLP prefixes in this file: 0x80 is the empty string, 0xa0 begins a 32-byte hash, and 0xc0 or more begins a list.
 """
@@ -21,7 +24,7 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import encode_bytes, header_at, list_prefix
 
 TERMINATOR = 16
-WIDTH = 17
+WIDTH = 17  # children of a branch: one per nibble, and one for the terminator
 # RLP of the empty string: an absent child.
 EMPTY_REF = b"\x80"
 # A shorter encoding is embedded in its parent instead of its hash.
@@ -39,7 +42,7 @@ def path_of(key: bytes) -> bytes:
 
 
 def encode_path(path: bytes) -> bytes:
-    """Hex-prefix encode a path; a leaf's path ends with the terminator. Yellow Paper, appendix C."""
+    """Pack a path into two nibbles per byte ("hex-prefix"): (1, 2, 16) gives 0x2012, and (1,) gives 0x11."""
     # The first nibble is 2 for a leaf, else 0, plus 1 if the length is odd. An even length gets a padding nibble 0.
     if path and path[-1] == TERMINATOR:
         nibbles = path[:-1].translate(_TO_HEX)
@@ -94,7 +97,7 @@ def refs_in(branch: bytes) -> list[bytes]:
 
 
 def item_end(encoded: bytes, position: int) -> int:
-    """Return the end of the RLP item at `position`, which may exceed the data. Raises DecodeError."""
+    """Return the end of the RLP item at `position`; for a truncated hash it lies past the data. Raises DecodeError."""
     # Hashes and empty strings take a shortcut. For other items, `header_at` returns the end as its third value.
     prefix = encoded[position]
     if prefix == 0xA0:
@@ -103,7 +106,7 @@ def item_end(encoded: bytes, position: int) -> int:
 
 
 class Leaf:
-    """The rest of a key (terminator included) and its value, never empty."""
+    """A non-empty value, and the rest of its key's path: terminator included, unless the leaf is child 16."""
 
     __slots__ = ("path", "value")
 
@@ -123,7 +126,7 @@ class Leaf:
 
 
 class Extension:
-    """A path that several keys share, and the branch where they part."""
+    """A path that several keys share, and the branch where they part: `child`, which is None until loaded."""
 
     __slots__ = ("child", "child_ref", "path")
 
@@ -171,7 +174,7 @@ class Branch:
 
 
 Node: TypeAlias = Leaf | Extension | Branch
-# A child in memory: a node object, or a packed subtree (see `subtrees`).
+# A child in memory: a node object, or a small subtree as its nodes' encodings, concatenated in pre-order (`subtrees`).
 Subtree: TypeAlias = Node | bytes
 
 
@@ -182,6 +185,7 @@ def decode_node(data: bytes) -> Node:
         return _decode_branch(data, refs)
     if len(refs) != 2:
         raise DecodeError("trie-node", f"{len(refs)} items")
+    # Two items are a leaf [path, value] or an extension [path, ref]. Only a leaf's path has the terminator.
     path = decode_path(_string_payload(refs[0]))
     if path and path[-1] == TERMINATOR:
         value = _string_payload(refs[1])
@@ -197,6 +201,7 @@ def decode_node(data: bytes) -> Node:
 
 
 def _decode_branch(data: bytes, refs: list[bytes]) -> Branch:
+    """Check the 17 `refs` of `data`. The last is the value itself, so child 16 needs no loading later."""
     for child_ref in refs[:TERMINATOR]:
         if len(child_ref) != 33 or child_ref[0] != 0xA0:  # saves the call for a hash
             _check_child(child_ref)
@@ -224,6 +229,7 @@ def _string_payload(item: bytes) -> bytes:
 
 def is_hashed(node: Node) -> bool:
     """Return whether the parent refers to the node by hash instead of embedding it."""
+    # A leaf with an empty path is a branch's own value, which is embedded however long it is.
     return len(node.encode()) >= EMBED_BELOW and not (isinstance(node, Leaf) and not node.path)
 
 

@@ -1,15 +1,18 @@
-"""The `community` ledger: a host with accounts, and parts for elections, entries and stamps.
+"""The `community` ledger: payments, elections, stored values and notarised files on one chain, without fees.
 
-The *host* is the base ledger: `bank`, or `evm` in the subclass `ContractCommunity`. It decodes and executes every
-transaction, and owns nonces, balances, names, stake and permissions. A *part* is an embedded ledger with its own
-address and state (module `part`): `poll` for elections, `Entries` for appended values, and `Notary` for *stamps*, which
-record files' hashes. An *action* is a transaction to a part's address.
+A chain runs a single ledger (its state machine), so this one combines several and routes transactions by recipient:
 
-After the host, each part executes the block's actions for it. The order between host and parts is irrelevant, since
-neither reads the other's state. A failed action uses its nonce and gas.
+- The *host* is `super()`: `Bank`, or `Evm` in the subclass `ContractCommunity`. It decodes and executes every
+  transaction, and owns nonces, balances, names, stake and permissions.
+- A *part* is an embedded ledger: `Poll` for elections, `Entries` for appended values, or `Notary` for files' hashes.
+  The adapter `Part` gives it an address and its own section of the state, `part.view(state)`.
+- An *action* is a transaction to a part's address. `decode` returns it as a `PartTransaction`.
 
-`config.ledger` has the parameters of the host and of `poll` side by side, `contracts`, `treasury`, and
-`gasPerDay` (`sender_limit`). Gas is always free.
+A vote, for example, is executed twice. The host treats it as a transfer of nothing, which uses its nonce and gas. When
+the host has finished the block, `Poll` counts the vote or lets it fail. It stays in the block either way.
+
+Since gas is free, a daily gas limit per sender bounds spam. Genesis' `config.ledger` sets it as `gasPerDay`, beside the
+parameters of the host and of `Poll`. The keys `contracts` and `treasury` are accepted, but not read in this file.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -34,13 +37,18 @@ from raclette.ledgers.poll.organisers import check_organisers_named_once, set_fi
 from raclette.ledgers.traits import CONTRACTS, TREASURY
 from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused, UnknownQuery
 
-# The values of parameters that genesis omits; `poll.poll` explains all but the first. Changing one would change the
-# rules of existing chains, so they are fixed here instead of following `poll`'s recommendations for new chains.
+# The values of parameters that genesis omits. Changing one would change the rules of existing chains, so they are fixed
+# here instead of following `Poll`'s recommendations for new chains. `everyScript` allows texts in any writing system,
+# and `rules` is the version of the election rules. See `__init__` for the others.
 ASSUMED: Mapping[str, Any] = {FREE_GAS: True, "keepFailed": True, "idleSeconds": 1, "everyScript": True, "rules": 3}
 
 
 class Community(Bank):
-    """`bank` with parts and a limit per sender. Implements `chain.ledger.Ledger`."""
+    """`bank` with parts and a limit per sender. Implements `chain.ledger.Ledger`.
+
+    The host supplies `gas_limit` (per block), `has_contracts` and `permission_rules` (None without permissions).
+    A transaction's `detail` holds its Ethereum fields, such as `to` and `value`.
+    """
 
     name = "community"
     # The genesis parameters and the queries that go to the host. Subclasses extend them.
@@ -76,6 +84,7 @@ class Community(Bank):
         self._elections = Part(POLL_ADDRESS, poll)
         entries = Part(ENTRIES_ADDRESS, Entries(chain_id, base_fee=0, gas_limit=self.gas_limit))
         notary = Part(NOTARY_ADDRESS, Notary(chain_id, base_fee=0, gas_limit=self.gas_limit))
+        # By address. None is never a key, but is looked up: it is the recipient of a contract creation.
         self._parts: dict[bytes | None, Part] = {part.address: part for part in (self._elections, entries, notary)}
         # The part that answers each query. Queries that are neither here nor the host's go to the elections.
         self._part_by_query = dict.fromkeys(Entries.queries, entries) | dict.fromkeys(Notary.queries, notary)
@@ -83,6 +92,7 @@ class Community(Bank):
             raise Misuse(f"two parts of the ledger {self.name} define the query {min(clashes)!r}; rename one query")
 
     def _read_permissions(self, parameters: Mapping[str, Any]) -> Permissions | None:
+        """Return the value for `permission_rules`. The host's constructor calls this, before the parts exist."""
         return read_permissions(parameters, contracts=self.has_contracts, elections=True, is_invited=self._is_invited)
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
@@ -92,14 +102,14 @@ class Community(Bank):
         """
         state = DictState(super().genesis(alloc))
         members: dict[str, Any] = {}
-        for owner, (text, entry) in zip(owners_of(alloc), alloc.items(), strict=True):
+        for address, (text, entry) in zip(owners_of(alloc), alloc.items(), strict=True):  # `text` spells `address`
             if (entry.get("code") or "0x") == "0x":
                 members[text] = {}
-            elif owner in self._parts:
-                raise ConfigError(f"alloc.{text}.code: the address is reserved for {self._parts[owner].ledger.name}")
+            elif address in self._parts:
+                raise ConfigError(f"alloc.{text}.code: the address is reserved for {self._parts[address].ledger.name}")
         for part in self._parts.values():
             state.entries.update(part.genesis(members))
-        # Copy the permission to open elections into that part's state. `view` gives a part's section of the state.
+        # A part cannot read the host's state, so the elections get a copy of who may open one (the organisers).
         set_first_organisers(self.permission_rules, alloc, state, self._elections.view(state))
         return state.entries
 
@@ -110,8 +120,10 @@ class Community(Bank):
         if part is None:
             return host_transaction
         inner = part.ledger.decode(raw)
-        gas = max(host_transaction.gas, inner.gas)  # `bank` counts the used gas, `evm` the sender's limit
-        # This is the host's transaction with the new gas and `inner`. The empty tuple is its `conflicts`.
+        # The room that it needs in a block. `Bank` counts only a transfer's gas, which may be below the part's price;
+        # `Evm` counts the transaction's own gas limit, which may be above.
+        gas = max(host_transaction.gas, inner.gas)
+        # Copy the host's transaction with the new gas and `inner`. `()` is `conflicts`: none, as nonces give the order.
         return PartTransaction(
             raw,
             host_transaction.hash,
@@ -144,7 +156,10 @@ class Community(Bank):
             yield from self._parts[transaction.detail.to].ledger.mentions(transaction.inner, receipt)
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
-        """Check as the host does, then ask the part. Raises Refused. The sender's limit is in `check_at`."""
+        """Check a transaction for the mempool, and return its sender's next nonce and funds. Raises Refused.
+
+        The daily gas limit depends on the time, so it is left to `check_at`.
+        """
         standing = super().admit(transaction, state)
         if not isinstance(transaction, PartTransaction):
             return standing
@@ -195,9 +210,10 @@ class Community(Bank):
 
         result = super().execute(context, within_limit(), state, strict=strict)
         result.refused += refused
-        self._limit.charge(result, state, context.timestamp)  # counts the used gas towards each sender's daily limit
+        # Gas counts towards the daily limits only now, so a sender can overshoot its limit within one block.
+        self._limit.charge(result, state, context.timestamp)
         actions = {index: tx for index, tx in enumerate(result.included) if isinstance(tx, PartTransaction)}
-        succeeded: set[bytes] = set()
+        succeeded: set[bytes] = set()  # hashes of actions; each part must see every block, even one without actions
         for address, part in self._parts.items():
             succeeded |= part.execute(context, [tx for tx in actions.values() if tx.detail.to == address], state)
         # To the host, an action is a transfer of nothing. The part decides whether its receipt shows success.

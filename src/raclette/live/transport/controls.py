@@ -1,8 +1,16 @@
 """The transport's own frames (`Control` in wire.proto), encoded and strictly decoded.
 
-Control frames manage a connection and never reach the node. Each side's first frame is a *hello*, which describes the
-sender and its chain; pings and pongs check liveness; a *goodbye* is the last frame. A new machine that needs the
-genesis file or a snapshot of the state sends a request for it instead of a hello. See spec/network.md.
+Control frames manage a *link*, a TLS connection between two peers, and never reach the node (spec/network.md):
+
+1. The dialler sends a *hello*, which describes it and its chain. If the other side accepts it, it sends its own.
+2. While the link is up, pings and pongs check liveness.
+3. A *goodbye* is the last frame, and says why the sender closes.
+
+A new machine that needs the genesis file or a snapshot of the state sends a request for it instead of a hello. The
+answers that carry the data are not decoded here.
+
+Each `encode_*` function returns a frame's payload. `decode_control` turns an untrusted payload into one of the tuples
+below, and checks only its form. `check_greeting` then decides whether a hello fits our chain and the connection.
 """
 
 from typing import NamedTuple, TypeAlias
@@ -19,16 +27,16 @@ from raclette.primitives.signing import NODE_ID_BYTES
 
 # Size of the random id of a process, which distinguishes a restarted peer from a second connection.
 INSTANCE_BYTES = 8
-# The reason for refusing a control frame that a newer version may have sent.
+# The `DecodeError.reason` for an unknown kind of frame. An established link skips it: a newer version may have sent it.
 UNKNOWN_KIND = "control-kind"
 # A goodbye's reason is a short code such as "shutdown", and its detail one log line. Longer texts are truncated.
 REASON_CHARS_MAX = 40
 DETAIL_CHARS_MAX = 200
-SOFTWARE_CHARS_MAX = 64
+SOFTWARE_CHARS_MAX = 64  # a received hello's `software`, the name of the peer's release, is truncated to this
 
 
 class Greeting(NamedTuple):
-    """A received hello: transport version, chain and peer."""
+    """A whole received hello frame: the sender's transport version, its chain, and its description of itself."""
 
     version: int
     chain: ChainIdentity
@@ -36,13 +44,13 @@ class Greeting(NamedTuple):
 
 
 class Ping(NamedTuple):
-    """A liveness probe."""
+    """A liveness probe. The pong repeats `nonce`, which matches it to this ping."""
 
     nonce: int
 
 
 class Pong(NamedTuple):
-    """The answer to a ping. `time` is the peer's clock (ns since 1970), or 0."""
+    """The answer to a ping. `time` is the peer's clock (ns since 1970), or 0 if it gave none."""
 
     nonce: int
     time: int = 0
@@ -109,12 +117,12 @@ def encode_goodbye(reason: str, detail: str = "") -> bytes:
 
 
 def encode_get_genesis(offset: int, count: int) -> bytes:
-    """Encode a request for a part of the genesis file."""
+    """Encode a request for `count` bytes of the genesis file; `count` arrives as `GetGenesis.length`."""
     return wire.Control(get_genesis=wire.GetGenesis(offset=offset, count=count)).SerializeToString()
 
 
 def encode_get_snapshot(wanted: bytes, offset: int, count: int) -> bytes:
-    """Encode a request for a part of the snapshot with the id `wanted`; empty for the newest."""
+    """Encode a request for `count` bytes of the snapshot with the id `wanted`, or of the newest if that is empty."""
     return wire.Control(get_snapshot=wire.GetSnapshot(id=wanted, offset=offset, count=count)).SerializeToString()
 
 
@@ -146,7 +154,7 @@ def decode_control(payload: bytes) -> Control:
 
 
 def printable(text: str, limit: int) -> str:
-    """Truncate `text` to `limit` characters and replace unprintable ones."""
+    """Make a peer's text safe to log: truncate it to `limit` characters, and replace unprintable ones."""
     return "".join(char if char.isprintable() else "?" for char in text[:limit])
 
 
@@ -178,6 +186,7 @@ def check_host(host: str, port: int) -> None:
         return
     if not 0 < port < 65536 or not 0 < len(host) <= HOST_BYTES_MAX or not host.isascii():
         raise DecodeError("bad-address", f"{printable(host, 40)!r} port {port}")
+    # Only the alphabet is checked: that of DNS names and IP addresses, with ":" and "%" for IPv6 and its zone.
     if not all(char.isalnum() or char in "-._:%" for char in host):
         raise DecodeError("bad-address", f"{printable(host, 40)!r}")
 
@@ -204,7 +213,10 @@ def _decode_greeting(message: wire.Hello) -> Greeting:
 
 
 def check_greeting(greeting: Greeting, chain: ChainIdentity, proven_id: bytes) -> None:
-    """Check a hello's version, chain and node id against ours and the TLS key. Raises PeerFault."""
+    """Raise PeerFault unless the peer has exactly our transport version and `chain`, and states its true node id.
+
+    A node id is a public key. `proven_id` is the one whose possession the peer proved in the TLS handshake.
+    """
     check_compatible(greeting.version, greeting.chain, chain)
     if greeting.hello.node_id != proven_id:
         raise PeerFault("wrong-key", "the hello's node id is not the key that TLS has proven")

@@ -1,11 +1,18 @@
 """Download queue of sync: tracks which bodies to request for checked headers and which blocks can be imported.
 
-A wanted block is *waiting* (to be requested), *asked* (from one peer), *here* (body matches the header) or *importing*
-(handed to the node). It leaves when the node has it, or with all its descendants when it fails.
+A node that catches up fetches headers first, and then their bodies from several peers at once. Bodies arrive in any
+order, but must be imported (executed and stored) parents first. This queue holds the blocks in between, which may lie
+on several branches. It only keeps the books: its owner, `machine.Sync`, chooses peers and sends the requests.
 
-The *window* bounds memory: it limits the number and bytes of bodies that are requested or stored, but not yet imported.
-A block is *decided* if it has a certificate (a quorum's proof of finality), or is `proven` by a descendant.
-`machine.Sync` owns the queue and sends the requests. TERM-n are rules of spec/terms.md.
+    add -> WAITING -ask-> ASKED -fill-> HERE -take_ready-> IMPORTING -> remove
+
+`put_back` returns an ASKED block to WAITING. `remove_branch` drops a block that has failed, with its descendants.
+
+- The *window* is the non-empty bodies that are requested or downloaded, but not yet imported. Limits on their number
+  and bytes hold back further requests, to save memory. They are soft limits: see `can_request`.
+- A block is *decided* if it is known to be final: it has a certificate (a quorum's signatures), or is `proven`.
+
+TERM-n are rules of spec/terms.md.
 """
 
 from collections import deque
@@ -45,23 +52,27 @@ class Wanted:
 
     def __init__(self, header: Header, certificate: bytes, source: bytes) -> None:
         self.header = header
-        self.certificate = certificate
+        self.certificate = certificate  # empty if there is none
         self.source = source  # the peer that sent the header
         self.body: tuple[bytes, ...] = ()  # raw transactions
         self.size = 0  # bytes of the body
         # A round asks each suitable peer once. These peers have failed to deliver the body in the current one.
+        # The owner ends a round: it clears this set, raises `rounds`, and gives up at `SyncLimits.rounds_max`.
         self.refused: dict[bytes, None] = {}
         self.rounds = 0  # failed rounds
         self.state = State.WAITING
-        self.in_window = False
+        self.in_window = False  # whether `BlockQueue._window_count` counts it
         # Whether this block or a descendant is known to be final, which proves all ancestors (TERM-36).
         self.proven = False
-        # Since when (ns) the request is held back because the body is arriving outside sync, as a compact block.
+        # When (ns) the owner began to delay the request because the body is already arriving outside sync; else None.
         self.awaited_since: int | None = None
 
 
 class BlockQueue:
-    """All wanted blocks, parents before children."""
+    """All wanted blocks by hash, parents before children.
+
+    The counters are running totals over `_wanted`. Each change of a block adjusts them, often by a bool as 0 or 1.
+    """
 
     def __init__(self, limits: SyncLimits) -> None:
         self._limits = limits
@@ -72,7 +83,7 @@ class BlockQueue:
         self._window_count = 0
         self._asked_count = 0  # blocks in the state ASKED
         self._bytes = 0  # total size of the stored bodies
-        # The number of wanted blocks that are decided.
+        # The number of wanted blocks that are decided, from which the owner sees how far the node lags behind.
         self.decided = 0
 
     def __len__(self) -> int:
@@ -107,7 +118,7 @@ class BlockQueue:
         return max((one.header.number for one in self._wanted.values() if one.certificate or one.proven), default=0)
 
     def locator(self) -> tuple[bytes, ...]:
-        """Return hashes of wanted blocks, newest first at doubling distances.
+        """Return the hashes of the wanted blocks that were added last, 2nd last, 4th last, 8th last, and so on.
 
         They go into a request for headers, so that the peer continues after the newest one that it has.
         """
@@ -115,7 +126,7 @@ class BlockQueue:
         return tuple(hashes[(1 << step) - 1] for step in range(len(hashes).bit_length()))
 
     def add(self, header: Header, certificate: bytes, source: bytes) -> None:
-        """Queue a header. An empty body needs no request and does not count in the window."""
+        """Queue a header that is not queued yet. With an empty body it is HERE at once, outside the window."""
         wanted = self._wanted[header.hash] = Wanted(header, certificate, source)
         self.decided += bool(certificate)
         self._children.setdefault(header.parent_hash, []).append(header.hash)
@@ -140,7 +151,7 @@ class BlockQueue:
             wanted = self._wanted.get(wanted.header.parent_hash)
 
     def can_request(self) -> bool:
-        """Return whether a body is to be requested and the window has room."""
+        """Return whether a block is WAITING, and either the window has room or no request is open."""
         self._skip_done()
         # With no request open, even a full window allows one: the stored blocks may all be waiting for that body.
         has_room = self._window_count < self._limits.bodies_ahead_max and self._bytes < self._limits.bytes_ahead_max
@@ -162,6 +173,7 @@ class BlockQueue:
         """Mark as asked, and return, up to `count` hashes from the front that `peer` has not refused."""
         hashes: list[bytes] = []
         skipped: list[bytes] = []
+        # Allow one even in a full window, as `can_request` does. `count` also bounds the search past refused blocks.
         count = max(1, min(count, self._limits.bodies_ahead_max - self._window_count))
         while self._to_request and len(hashes) < count and len(skipped) < count:
             block_hash = self._to_request.popleft()
@@ -174,7 +186,7 @@ class BlockQueue:
             wanted.state = State.ASKED
             wanted.in_window = True
             hashes.append(block_hash)
-        self._to_request.extendleft(reversed(skipped))
+        self._to_request.extendleft(reversed(skipped))  # they keep their places, for another peer
         self._window_count += len(hashes)
         self._asked_count += len(hashes)
         return tuple(hashes)
@@ -195,7 +207,7 @@ class BlockQueue:
         self._to_request.extendleft(reversed(requeued))
 
     def fill(self, block_hash: bytes, body: tuple[bytes, ...]) -> None:
-        """Store a body that matches its header."""
+        """Store a body that matches its header. The block must be ASKED, or WAITING if the body came outside sync."""
         wanted = self._wanted[block_hash]
         wanted.body = body
         wanted.size = sum(map(len, body))
@@ -206,13 +218,13 @@ class BlockQueue:
         self._bytes += wanted.size
 
     def work_of(self, wanted: Wanted) -> int:
-        """Return the cost of importing the block, in units of a small block."""
+        """Estimate the cost of importing the block: 1, plus 1 for every `bytes_like_a_block` bytes of its body."""
         return 1 + wanted.size // self._limits.bytes_like_a_block
 
     def take_ready(self, parent_hash: bytes, budget: int) -> list[Wanted]:
-        """Mark as importing, and return in order, the downloaded descendants of a stored or importing block.
+        """Mark as IMPORTING, and return parents first, the descendants of `parent_hash` that are HERE without a gap.
 
-        `budget` is in units of `work_of`; the last block may exceed it.
+        That parent must be imported or IMPORTING. `budget` is in units of `work_of`; the last block may exceed it.
         """
         ready: list[Wanted] = []
         parents = deque([parent_hash])
@@ -227,7 +239,7 @@ class BlockQueue:
         return ready
 
     def remove(self, block_hash: bytes) -> Wanted | None:
-        """Remove a block that was imported or given up."""
+        """Remove and return a block that was imported or given up; None if it is not wanted. Its children stay."""
         wanted = self._wanted.pop(block_hash, None)
         if wanted is None:
             return None

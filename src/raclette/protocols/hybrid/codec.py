@@ -1,12 +1,20 @@
 """Wire encoding of hybrid messages: one kind byte, then fixed-shape RLP, with one encoding per message.
 
-A proof-of-work *snail chain* elects a committee for each *day* (term of office), which orders the blocks of the *log*
-with an *inner* BFT engine. An *election* is the hash of the electing snail block. `messages` describes each message.
-Decoding verifies no signatures: it lists them as `Claim`s (author, digest, signature) for the node to verify.
-A *fruit* is an easier proof of work, which snail blocks include and which can earn its miner a seat (a vote).
+Hybrid consensus has two chains. The slow proof-of-work *snail chain* elects a committee for each *day* (term of
+office), which orders the blocks of the *log*, the chain of transactions, with an *inner* BFT engine such as PBFT.
+An *election* is the hash of the electing snail block. The kinds of message are:
 
-Decoding is not pure here: an inner engine's message needs that day's committee, so the codec asks `inner` for the
-running engine. Inner messages of other days stay undecoded. HYB-n are rules of spec/hybrid.md.
+- DAILY: an inner engine's message, wrapped with its day and election.
+- SIGNED: one member's signature on an *entry*, the statement that a block has its place in the log.
+- LOGGED: a log block with its *proof* (or certificate): an entry signed by at least a third of the seats (votes).
+- UNPROVEN: a request for the proof of a log block.
+- SNAIL_BLOCK: a new snail block. SNAIL_QUESTION asks for missing ones, and SNAIL_BLOCKS answers with a page of them.
+- COMPLAINT: a member's report that its committee has stalled.
+- FRUIT: an easier proof of work, which snail blocks include and which can earn its miner a seat.
+
+Decoding verifies no signatures: it lists them as `Claim`s (author, digest, signature) for the node to verify.
+`expect(items, n)` requires n items, `as_bytes(item, n)` n bytes, and `u64` a 64-bit integer; all raise DecodeError.
+HYB-n are rules of spec/hybrid.md.
 """
 
 from collections.abc import Callable
@@ -56,6 +64,7 @@ HEADER_BYTES_MAX = 1_024
 # Largest single signed statement: its content, author and signature.
 STATEMENT_BYTES_MAX = 256
 PROOF_BYTES_MAX = VALIDATORS_MAX * (NODE_ID_BYTES + SIGNATURE_BYTES + 8) + 128
+# A snail block's body has no transactions, but *records*: at most one proof of a log block, complaints and fruits.
 SNAIL_BLOCK_BYTES_MAX = (
     HEADER_BYTES_MAX + PROOF_BYTES_MAX + COMPLAINTS_MAX * STATEMENT_BYTES_MAX + FRUITS_MAX * (FRUIT_BYTES_MAX + 8)
 )
@@ -76,7 +85,11 @@ class Codec:
     """Hybrid codec for one chain. Thread-safe."""
 
     def __init__(self, chain_id: int, seats: int, inner: Callable[[], Running | None]) -> None:
-        """Set the size limits; `seats` is the size of the largest committee."""
+        """Create the codec. `seats`, the size of the largest committee, bounds the signers of a proof.
+
+        `inner()` returns the engine that this node runs at the moment, or None. Only that engine can decode its day's
+        messages, which takes the committee. So the same DAILY bytes may decode differently at different times.
+        """
         self._chain_id = chain_id
         self._seats = seats
         self._inner = inner
@@ -96,7 +109,7 @@ class Codec:
     # --- to bytes -------------------------------------------------------------------------------------------------
 
     def encode(self, message: Message) -> bytes:
-        """Encode a message without a log block's body. Raises Misuse for a message of another protocol."""
+        """Encode a message; a log block's body travels separately. Raises Misuse for another protocol's message."""
         match message:
             case Daily() | DailyBlock():
                 return frame(DAILY, [int_to_bytes(message.day), message.election, message.payload])
@@ -130,7 +143,7 @@ class Codec:
         day, election, payload = u64(day_item), as_bytes(election_item, HASH_BYTES), as_bytes(payload_item)
         running = self._inner()
         if running is None or (running.day.number, running.day.snail_hash) != (day, election):  # HYB-38
-            # That day does not run here, so the payload cannot be decoded.
+            # That day does not run here. The message stays undecoded and unverified: a mere hint that the day exists.
             return Daily(day, election, payload, inner=None)
         inner = running.engine.decode(payload)
         if carries_block(inner) and inner.header.number < 1:
@@ -139,20 +152,20 @@ class Codec:
         return wrap(running.day, payload, inner)
 
     def _signed(self, items: list[Item]) -> Signed:
-        # An entry (five items) is what a committee member signs for an ordered block.
+        # An entry has five items: day, election, block number, block hash, and whether the block ends the day.
         *entry_items, signer, signature = expect(items, 7)
         entry = decode_entry(entry_items)
         digest = entry_digest(self._chain_id, entry)
         return Signed(entry, _claim(signer, digest, signature))
 
     def _logged(self, items: list[Item]) -> Logged:
-        # A final log block, as (header, encoded proof, the proof's signatures to verify).
+        # `read_decided` returns the header, the encoded proof, and the result of `finality_claims` for the two.
         return Logged(*read_decided(items, self.finality_claims))
 
     def finality_claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
         """Return the members' signatures over this block (HYB-22). Raises InvalidCertificate.
 
-        The engine checks their seats later, since that needs the snail chain.
+        The hybrid engine checks later that the signers hold enough seats, since that needs the snail chain.
         """
         if len(certificate) > PROOF_BYTES_MAX:
             raise InvalidCertificate("certificate-size", f"{len(certificate)} bytes, at most {PROOF_BYTES_MAX}")
@@ -193,7 +206,7 @@ class Codec:
     def _snail_blocks(self, items: list[Item]) -> SnailBlocks:
         blocks_item, more_item = expect(items, 2)
         encoded = as_list(blocks_item)
-        more = bytes_to_int(more_item, size_max=1)
+        more = bytes_to_int(more_item, size_max=1)  # 1 if further blocks follow this page, else 0
         if len(encoded) > ANSWER_BLOCKS_MAX or more > 1:
             raise DecodeError("snail-blocks", f"{len(encoded)} blocks, at most {ANSWER_BLOCKS_MAX}; flag {more}")
         blocks = tuple(Block.decode(as_bytes(item)) for item in encoded)

@@ -1,21 +1,24 @@
 """Difficulty adjustment rules for proof of work: `fixed`, `asert`, `ema`, `rising` and `rising-ema`.
 
-Each rule is an integer function of the parent and its ancestors, so every node can recompute a header's difficulty.
+To keep blocks one *interval* apart while miners come and go, the *difficulty* (expected hashes per block) must follow
+the hash rate. Its inverse is the *target*, the largest valid hash. The only evidence is timestamps, which miners can
+falsify. Each rule uses only integers and the block's ancestors, so every node computes the same value.
 
-`asert` is Bitcoin Cash's aserti3-2d (Mark Lundeberg, "Static difficulty adjustments, with absolutely scheduled
-exponentially rising targets", 2020; CHIP of 15 November 2020): the target doubles for each half-life behind schedule
-and halves for each ahead. The schedule is absolute, so false timestamps do not accumulate (no time warp). Deviation:
-the anchor is genesis, with a virtual parent one interval earlier; a recent anchor would let its miner pick the time.
-After a pause, or with an old genesis, the chain makes up for all missing blocks at the minimum difficulty.
+`asert` and `ema` halve the difficulty for each *half-life* of delay, and double it for each half-life gained. With an
+interval of 10 and a half-life of 100, a block that took 20 multiplies it by 2**(-10 / 100).
 
-`ema`, the rule of new chains, forgets pauses: each block adjusts its parent's difficulty by the parent's solve time
-("relative" ASERT; J. Eliosoff's EMA; attacks: zawy12's "difficulty-algorithms", issues 13, 30 and 49). The time that
-one block or pause adds is bounded and measured on the median of 11 timestamps; see `spec/nakamoto.md`. Window rules
-(Bitcoin, LWMA) would trust the window's ends or read dozens of headers, and Homestead's rule would let a future
-timestamp make its own block several times cheaper.
+- `asert` measures the delay against a fixed schedule that starts at an *anchor* block, so false timestamps do not
+  accumulate. But after a pause, or with an old genesis, the chain makes up for all missing blocks at the minimum
+  difficulty. This is Bitcoin Cash's aserti3-2d (Mark Lundeberg, "Static difficulty adjustments, with absolutely
+  scheduled exponentially rising targets", 2020; CHIP of 15 November 2020), except that the anchor is genesis: a recent
+  anchor would let its miner pick the time.
+- `ema`, the rule of new chains, adjusts the parent's difficulty by the parent's own delay. That delay is capped, so
+  pauses are forgotten ("relative" ASERT; J. Eliosoff's exponential moving average; attacks: zawy12's
+  "difficulty-algorithms", issues 13, 30 and 49). Rules over a window of blocks (Bitcoin, LWMA) would trust its ends or
+  read dozens of headers, and Ethereum's Homestead rule would let a future timestamp make its own block much cheaper.
+- `rising` and `rising-ema` are `asert` and `ema` with a minimum that grows with the height.
 
-A *difficulty* is the expected number of hashes, and its *target* the largest valid hash. Times are in seconds. NAK-n
-are rules of spec/nakamoto.md.
+Times are in seconds. A `Lookup` returns the header with a given hash, or None. NAK-n are rules of spec/nakamoto.md.
 """
 
 from functools import lru_cache
@@ -31,12 +34,14 @@ from raclette.protocols.nakamoto.seal import DIFFICULTY_MAX, difficulty_of, targ
 # `asert` calculates in fixed point with 16 binary places.
 RADIX_BITS = 16
 RADIX = 1 << RADIX_BITS
-# 2**x - 1 for 0 <= x < 1 as a cubic in 16-bit fixed point, scaled by 2**48 (error below 0.013 %).
+# aserti3-2d's coefficients of x, x**2 and x**3 in a cubic that approximates 2**x - 1 for 0 <= x < 1 (error below
+# 0.013 %). Both x and the result are in that fixed point, and the result is further scaled by 2**CUBIC_BITS.
 CUBIC_1 = 195_766_423_245_049
 CUBIC_2 = 971_821_376
 CUBIC_3 = 5_127
 CUBIC_BITS = 48
-# No target can be doubled or halved more often than it has bits; beyond, the result is the limit or 1 anyway.
+# Bounds shifts, so that an absurd timestamp cannot create a huge integer. Targets and difficulties have at most 256
+# bits, so a longer shift would be clamped to the same result.
 SHIFT_MAX = 512
 # `ema` calculates with 64 binary places.
 PLACES = 64
@@ -44,7 +49,7 @@ ONE = 1 << PLACES
 # The natural logarithm of 2 with 128 binary places.
 LN_2 = 0xB17217F7D1CF79ABC9E3B39803F2F6AF
 # The fractional part of the golden ratio, times `ONE`. Its multiples modulo 1 are spread evenly, so `ema` uses them as
-# rounding offsets: the rounding errors of successive blocks then cancel out.
+# rounding offsets: a difficulty of 20.3 becomes 21 at three heights in ten. Plain rounding would lose such small steps.
 GOLDEN = 0x9E3779B97F4A7C15
 # `ema` caps how much of a delay counts, so that a pause in mining hardly lowers the difficulty. The cap is the greater
 # of `PAUSE_INTERVALS` block intervals and the half-life divided by `PAUSE_PART`.
@@ -57,7 +62,7 @@ MEDIAN_LAG = MEDIAN_SPAN // 2
 def aserti3_2d(anchor_target: int, behind: int, half_life: int, limit: int) -> int:
     """Return the target, between 1 and `limit`, for a chain that is `behind` seconds behind schedule.
 
-    `behind` is (parent time - anchor's parent time) - interval * (blocks from anchor to parent + 1).
+    That is about `anchor_target` * 2**(behind / half_life). `behind` is negative if the chain is ahead.
     """
     # Round towards zero, as the published C++ algorithm does. Python's `//` would round down.
     exponent = abs(behind) * RADIX // half_life * (1 if behind >= 0 else -1)
@@ -88,7 +93,7 @@ def cube_root(value: int) -> int:
 
 def power_of_two(fraction: int) -> int:
     """Return floor(2**(fraction / ONE) * ONE) for 0 <= fraction < ONE, by the e**x series with 128 binary places."""
-    exponent = fraction * LN_2 >> PLACES
+    exponent = fraction * LN_2 >> PLACES  # 2**f = e**(f * ln 2); from here on, ONE * ONE stands for 1
     total = term = ONE * ONE
     count = 0
     while term:
@@ -140,6 +145,7 @@ class Asert:
         self._easiest_target = target_of(parameters.least_difficulty)
         self._interval = parameters.block_interval_s
         self._half_life = parameters.half_life_s
+        # The algorithm counts from the anchor's parent. Genesis has none, so one is imagined an interval earlier.
         self._anchor_time = genesis.timestamp - self._interval
 
     def after(self, parent: Header, lookup: Lookup = no_ancestors) -> int:
@@ -196,8 +202,10 @@ class Ema:
     def _solve_time(self, parent: Header, grandparent: Header, lookup: Lookup) -> int:
         """Return the seconds by which `parent` advanced chain time (NAK-51); negative after a false timestamp.
 
-        The result is the difference between the timestamps of the parent and the grandparent, split into the step of
-        the median time and the change of the timestamp's lead over that median, so that each part can be capped.
+        Write a timestamp as median + lead, with the median of the 11 timestamps up to that block, which a minority of
+        miners cannot control. Unless a cap applies, the result is just `parent.timestamp - grandparent.timestamp`.
+        A pause shows first in the lead and some blocks later in the median's step, so both are capped. A lead that
+        counts for one block is subtracted for the next, which takes back the effect of a lone false timestamp.
         """
         median, median_before = median_time_past(parent, lookup), median_time_past(grandparent, lookup)
         lead_max = MEDIAN_LAG * self._interval + self._pause_cap  # the normal lead, plus the longest pause that counts
@@ -217,4 +225,4 @@ def make_rule(parameters: Parameters, genesis: Header) -> DifficultyRule:
         return Asert(parameters, genesis)
     if parameters.difficulty_rule == "rising-ema":
         return Rising(parameters, Ema(parameters))
-    return Rising(parameters, Asert(parameters, genesis))
+    return Rising(parameters, Asert(parameters, genesis))  # "rising"

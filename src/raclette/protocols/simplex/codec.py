@@ -1,10 +1,18 @@
 """Wire encoding of Simplex messages: one kind byte, then fixed-shape RLP, with one encoding per message.
 
-The size limit of each kind follows from the committee and the number of certificates in a proposal.
+Simplex is a BFT protocol that runs in *iterations*, each one leader's turn. The kinds of message are:
 
-A *certificate* is a quorum of equal votes in one *iteration* (a leader's turn). Its phase is NOTARIZED for the leader's
-block, DUMMY for skipping the iteration, or FINALIZED. Decoding verifies no signature: it attaches *claims* (author,
-digest, signature), which the node verifies afterwards. SIM-n are rules of spec/simplex.md.
+- PROPOSAL: the leader's block, as a header; the body travels separately.
+- VOTE, DUMMY: one replica's vote for that block or, after a timeout, for the *dummy block*, which skips the iteration.
+- NOTARIZED: a relayed `Certificate`, a quorum of equal votes. A quorum of VOTEs or DUMMYs ends the iteration.
+- FINALIZE: the second vote of a replica that saw a quorum of VOTEs in time. A quorum of these makes the block final.
+- FINALIZED: a final block's header with its *finality certificate*, the bytes that are stored with the block. These
+  encode a `FinalityProof`, not a `Certificate`, since a block may be final only through a descendant's FINALIZEs.
+- STATUS: a replica's progress, so that its peers can send what it lacks.
+
+Decoding verifies no signature: it attaches *claims* (author, digest, signature), which the node verifies afterwards.
+`expect(items, n)` requires n items, `as_bytes(item, n)` n bytes, and `u64` a 64-bit integer; all raise DecodeError.
+A replica's *number* is its index in the committee. SIM-n are rules of spec/simplex.md.
 """
 
 from collections.abc import Callable
@@ -24,7 +32,7 @@ from raclette.protocols.simplex.messages import Finalized, Notarized, Proposal, 
 from raclette.protocols.simplex.statements import DUMMY_HASH, EXTRA_BYTES, Certificate, Committee, Phase, iteration_of
 from raclette.protocols.wire import expect, frame, read, u64
 
-# A header with our 40 bytes of extra data has about 630 bytes; the rest is room for large integers.
+# A header has about 630 bytes, with 40 of extra data (proposer's node id, iteration); the rest is for large integers.
 HEADER_BYTES_MAX = 1_024
 # A vote: kind, iteration, hash, number, signature, RLP prefixes: 112 bytes at most.
 VOTE_BYTES_MAX = 160
@@ -32,9 +40,9 @@ VOTE_BYTES_MAX = 160
 # are sent separately before it. With 128 validators this makes half a megabyte, far below the network's message limit.
 PROOFS_MAX = 64
 
-# The kind bytes. `frame(kind, items)` puts one before the RLP of a message's fields, and `read` does the reverse. The
-# kinds VOTE, DUMMY and FINALIZE are single votes; NOTARIZED carries a certificate, and FINALIZED a final block.
+# The kind bytes. `frame(kind, items)` puts one before the RLP of a message's fields, and `read` does the reverse.
 PROPOSAL, VOTE, DUMMY, FINALIZE, NOTARIZED, FINALIZED, STATUS = range(1, 8)
+# Despite the equal names, a `Phase` is no kind byte: it names what a quorum of such votes achieves.
 _KIND_OF_PHASE = {Phase.NOTARIZED: VOTE, Phase.DUMMY: DUMMY, Phase.FINALIZED: FINALIZE}
 
 
@@ -51,12 +59,16 @@ class FinalityProof(NamedTuple):
 
     @property
     def certificate(self) -> Certificate:
-        """The finalization of `top`."""
+        """The FINALIZEs for `top` as a `Certificate`."""
         return Certificate(Phase.FINALIZED, iteration_of(self.top), self.top.hash, self.votes)
 
 
 class Codec(Immutable):
-    """Simplex codec for one committee, starting at block number `start`. Pure and thread-safe."""
+    """Simplex codec for one committee. Pure and thread-safe; `Immutable` makes copies of an engine share it.
+
+    `start` is the number of the block on which the committee begins to build. `iteration_of(header, start)` reads the
+    iteration from the extra data, but returns 0 for blocks up to `start` and for extra data of the wrong size.
+    """
 
     def __init__(self, committee: Committee, start: int = 0) -> None:
         self.committee = committee
@@ -100,7 +112,7 @@ class Codec(Immutable):
         return items
 
     def encode_certificate(self, certificate: Certificate) -> list[Encodable]:
-        """Return [phase, iteration, hash, signers, signatures]; a dummy block has no hash."""
+        """Return [phase, iteration, hash (empty for DUMMY), bit field of signers, their concatenated signatures]."""
         block_hash = b"" if certificate.phase is Phase.DUMMY else certificate.block_hash
         return [
             int_to_bytes(certificate.phase),
@@ -121,7 +133,6 @@ class Codec(Immutable):
 
     def decode_certificate(self, item: Item) -> Certificate:
         """Invert `encode_certificate`. Raises DecodeError unless the signers are a quorum."""
-        # `expect` checks the number of items.
         phase_item, iteration_item, hash_item, signers, signatures = expect(as_list(item), 5)
         number = bytes_to_int(phase_item, size_max=1)
         if number not in (Phase.NOTARIZED, Phase.DUMMY, Phase.FINALIZED):
@@ -152,8 +163,8 @@ class Codec(Immutable):
         except DecodeError as error:
             raise InvalidCertificate(error.reason, error.detail) from error
         # SIM-25: an ancestor of a final block is final; the headers between are the proof.
+        # `last_descendant` raises InvalidCertificate unless they form a chain on top of `header`.
         top = last_descendant(header, descendants, DESCENDANTS_MAX)
-        # A header names its iteration in its extra data; the starting block has iteration 0.
         digest = self.committee.digest(Phase.FINALIZED, iteration_of(top, self.start), top.hash)
         return FinalityProof(votes, descendants, top, self.committee.claims(digest, votes))
 

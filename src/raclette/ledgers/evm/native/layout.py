@@ -1,11 +1,18 @@
 """Memory records and return codes that the compiled EVM shares with its Python side.
 
-The *kernels* are the compiled functions; the *host* (`machine.py`) is the Python code that calls them. When a kernel
-lacks state or memory, it returns an ASK_* code. The host writes its answer into `Machine` and calls the kernel again.
+The EVM's functions are compiled to machine code (*kernels*), which can neither read the database nor allocate memory.
+The *host* (`machine.py`), the Python code that calls them, does both for them. A block runs like this:
 
-A `Record` is like a C struct. A field whose type is a record is a pointer; raw pointers and flags are u64. Fields are
-little-endian unless noted. The host packs runs of adjacent fields, so their order matters. A *region* is a block of
-memory that the host allocates (`memory_pool`).
+1. The host sets up one `Machine`, and passes each transaction to `message.transact` as an `Order`.
+2. The kernels run it with one `Frame` per call, and cache the state as `Account`, `Slot` and `Code` records.
+3. If they lack something, they return a request. An uncached SLOAD returns ASK_SLOT; the host writes the value to
+   `Machine.answer`, sets `answered` to ASK_SLOT and calls again, and the instruction is retried.
+4. The host reads logs as `LogHead`, and the block's changes as `WrittenAccount` and `WrittenSlot` records.
+
+A `Record` is like a C struct, and a subclass appends fields to those of its base. A field whose type is a record is a
+pointer (0 is null); raw pointers and flags are u64. Fields are little-endian unless noted. The host packs runs of
+adjacent fields by position (`machine.py`, `orders.py`), so a new or moved field may need a change there too. A *region*
+is a block of memory that the host allocates (`memory_pool`).
 """
 
 from __future__ import annotations
@@ -22,7 +29,7 @@ ASK_PRECOMPILE = 5  # `wanted` is its address; the call_… fields hold the inpu
 ASK_ROOM = 6  # one of the regions is nearly full; `wanted` bytes are needed beyond the usual reserve
 # Codes that only pass between kernels.
 CONTINUE = 7  # no request is needed; execution goes on
-ENTER = 8  # `loop` has reached a call, creation or SELFDESTRUCT, which `calls` executes
+ENTER = 8  # the interpreter (`loop.py`) has reached a call, creation or SELFDESTRUCT, which `calls.py` executes
 
 # *Endings*: how a call frame ends. The kernels recognise one by `code >= STOPPED`, so the codes above must stay
 # smaller. The host turns failures into error strings.
@@ -43,7 +50,7 @@ PRECOMPILE_FAILED = 29
 INITCODE_TOO_LARGE = 30
 CREATION_NOT_PERMITTED = 31
 
-# Why a transaction cannot be executed now.
+# Returned to the host instead of DONE if a transaction is invalid in the current state. It has then changed nothing.
 NONCE_TOO_LOW = 64
 NONCE_TOO_HIGH = 65
 INSUFFICIENT_FUNDS = 66
@@ -69,7 +76,8 @@ class Entry(Record):
 class Code(Record):
     """Analysed code: `length` bytes at `text`, then at least 64 zeros.
 
-    `jumps` has one byte per code byte, 1 at a jump destination. `delegates` marks a delegation to `target` (EIP-7702).
+    `jumps` points to one byte per code byte, 1 at a jump destination. The flag `delegates` marks code that only
+    redirects calls to the code at the address `target` (EIP-7702).
     """
 
     hash: u256
@@ -91,7 +99,7 @@ class Account(Entry):
     code_hash: u256
     nonce: u64
     code: Code  # 0 until the code is loaded
-    exists: u64
+    exists: u64  # flag: it is in the state; absent accounts are cached too
     storage: u64  # the `Entry.group` of its slots; assigning a new number discards them all
     blank: u64  # flag: slots that are not cached are known to be zero
     wiped: u64  # flag: it was deleted in this block, with its storage
@@ -114,7 +122,7 @@ class Slot(Entry):
 
 
 class WrittenAccount(Record):
-    """A changed account as the host reads it. Address and hash are big-endian."""
+    """The fields of a changed `Account` that the host reads. Address and hash are big-endian."""
 
     address: u256
     balance: u256
@@ -156,7 +164,7 @@ class Frame(Record):
     result_length: u64
     static: u64  # flag: state changes are forbidden (STATICCALL)
     creates: u64  # flag: it runs init code
-    depth: u64
+    depth: u64  # 0 for the transaction's outermost frame
     # Checkpoint for a revert: bytes of journal, gas refund and bytes of logs when the frame began.
     journal_mark: u64
     refund_mark: u64
@@ -173,6 +181,7 @@ class LogHead(Record):
 
 # The log buffer also records internal transfers and creations (`chain.receipt.Move`). For these, `LogHead.topics` is
 # MOVE plus the move's kind, `address` is the sender, and receiver and value follow the header.
+# A log has at most 4 topics, so the two cannot be confused.
 MOVE = 8
 
 
@@ -181,7 +190,7 @@ class Access(Record):
 
     address: u256
     slot: u256
-    is_slot: u64
+    is_slot: u64  # flag: the entry names `slot` of `address`; otherwise only the address
 
 
 class Delegation(Record):
@@ -196,7 +205,8 @@ class Delegation(Record):
 class Order(Record):
     """A transaction, packed once by the host; `most` is its maximum cost in wei.
 
-    Its access list, authorizations, blobs and data follow in memory.
+    Four arrays follow it in memory, with the lengths in its last four fields: `Access` records, `Delegation` records,
+    blob hashes of 32 bytes (EIP-4844), and the bytes of call data or init code.
     """
 
     sender: u256
@@ -240,13 +250,13 @@ class Machine(Order):
     chain_id: u256
     blob_base_fee: u256
     burns: u64  # flag: the base fee is burnt instead of paid to the beneficiary
-    fork: u64
+    fork: u64  # a `forks.Fork`: the version of Ethereum's rules; later ones are greater
     # Pointer to the table of each opcode's gas and stack limits: see `machine._opcode_rules`.
     rules: u64
     cold_account: u64  # extra gas for the first access to an account (EIP-2929); 0 before Berlin
     cold_slot: u64  # the same for a storage slot
     precompiles: u64  # addresses from 1 to this are precompiles
-    # Results. Here and below, a buffer `x` starts at `x`, is filled up to `x_next`, and ends at `x_end`.
+    # Results. Here and below, three pointers `x`, `x_next` and `x_end` are a buffer's start, first free byte and end.
     gas_used: u64
     gas_most: u64  # gas used before refunds
     ending: u64  # how the outermost frame ended
@@ -287,13 +297,13 @@ class Machine(Order):
     journal: u64  # undo log of the current transaction
     journal_next: u64
     journal_end: u64
-    # Accounts touched in this transaction.
+    # Pointers to the accounts touched in this transaction. At its end, they are checked for deletion (EIP-161).
     touched: u64
     touched_next: u64
     touched_end: u64
     codes: u64  # where the next `Code` created in this block is allocated
     codes_end: u64
-    hashes: u64  # cache of block hashes
+    hashes: u64  # cache for BLOCKHASH: 256 entries of 64 bytes, indexed by block number modulo 256
     frames: u64  # array of call frames, indexed by depth
     stacks: u64  # array of their stacks
     memory: u64  # EVM memory of all frames

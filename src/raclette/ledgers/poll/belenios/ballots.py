@@ -1,8 +1,12 @@
 """Elections, credentials and ballots of the Belenios voting protocol: encryption, JSON formats and verification.
 
-A ballot encrypts m = 0 or 1 for each possible answer. An ElGamal ciphertext is 64 bytes: the points (alpha, beta) = (r
-* G, r * K + m * G), with the generator G, the election's key K and a random r. Zero-knowledge proofs show that the
-plaintexts form a valid vote.
+Votes must be counted without decrypting any single ballot. So a ballot encrypts m = 0 or 1 for each possible answer
+with ElGamal, whose ciphertexts can be added: only the sums are decrypted. A ciphertext is 64 bytes, the curve points
+alpha = r * G and beta = r * K + m * G, with the generator G, the election's key K and a random r (the *nonce*).
+
+Zero-knowledge proofs keep a voter from encrypting, say, 100. `_statements` lists what must be proven, for both the
+voter (`make_ballot`) and the verifier (`check_ballot`). With three possible answers and blank votes allowed, a vote for
+the second encrypts [0, 0, 1, 0] and a blank vote [1, 0, 0, 0]: the first value is the *blank flag*.
 
 A *secret credential* is a voter's random text. It gives the *exponent* (`secret`) that signs the ballot, and the
 ballot's `credential` is the matching public key. `election`, `ballot` and `question_h` are JSON structures of the
@@ -10,7 +14,8 @@ Belenios specification; see also spec/belenios.md.
 
 From `group`: `base_times(x)` and the cached `small_multiple(x)` are x * G, `times(x, P)` is x * P, and `total` adds
 points. `text_of` and `point_of` convert a point to and from hex, `cut` splits bytes into equal pieces, `compact`
-serialises JSON, and `fingerprint` hashes a text.
+serialises JSON, and `fingerprint` hashes a text. `entropy(n)` returns n random bytes, and `invalid` makes a Refused.
+JSON texts are hashed, so the order of their keys is part of the format.
 """
 
 import json
@@ -61,10 +66,10 @@ class Question(NamedTuple):
     """A question: a voter selects `least` to `most` answers or, if `blank` allows it, none."""
 
     text: str
-    answers: tuple[str, ...]
+    answers: tuple[str, ...]  # the options' labels; the class `Answer` is a voter's response to the whole question
     least: int = 1
     most: int = 1
-    blank: bool = False
+    blank: bool = False  # also used as a number: the count of blank flags, 0 or 1
 
     @property
     def size(self) -> int:
@@ -72,7 +77,7 @@ class Question(NamedTuple):
         return len(self.answers) + self.blank
 
     def as_json(self) -> dict[str, Any]:
-        """Return the `question_h`."""
+        """Return the `question_h`, Belenios' form of a question that is counted homomorphically."""
         blank = {"blank": True} if self.blank else {}
         return {"answers": list(self.answers), **blank, "min": self.least, "max": self.most, "question": self.text}
 
@@ -117,6 +122,7 @@ def grouped(letters: str) -> str:
 
 def credential_secret(uuid: str, credential: str) -> int:
     """Derive the exponent of a secret credential."""
+    # Two hashes give 512 bits, whose remainder modulo the group's order has a negligible bias.
     halves = (sha256(f"derive_credential|{uuid}|{half}|{credential}".encode()).digest() for half in (0, 1))
     return int.from_bytes(b"".join(halves)) % ORDER
 
@@ -131,7 +137,7 @@ class Answer(NamedTuple):
 
 
 class Ballot(NamedTuple):
-    """A ballot without the fields that follow from its election."""
+    """A voter's public key, one `Answer` per question, and a signature. `ballot_text` adds the election's identity."""
 
     credential: bytes
     answers: tuple[Answer, ...]
@@ -189,8 +195,9 @@ def ballot_of(text: str) -> Ballot:
 def _statements(start: str, question: Question, choices: bytes) -> Iterator[tuple[str, list[tuple[bytes, bytes]]]]:
     """Yield (prefix, cases) for each proof of an `Answer`, in the order of its fields.
 
-    A proof shows that one of its *cases*, which are ciphertexts, encrypts 0. The prefix begins the text that is hashed
-    for its challenge. It includes `start`, which ties the proof to the election's fingerprint and the credential.
+    A proof shows that one of its *cases*, which are ciphertexts, encrypts 0, without revealing which. For "m is 0 or
+    1", the cases are (alpha, beta) and (alpha, beta - G). The prefix begins the text that is hashed for the proof's
+    challenge. It includes `start`, "election's fingerprint|credential", so that no other voter can reuse the proof.
     """
 
     def cases_for(alpha: bytes, beta: bytes, values: range) -> list[tuple[bytes, bytes]]:
@@ -237,6 +244,7 @@ def _encrypt_answer(key: bytes, start: str, question: Question, values: Sequence
         for nonce, value in zip(nonces, values, strict=True)
     )
     # Each of the `_statements` needs a witness: (index of its true case, the r of that case's ciphertext).
+    # In a proof of 0 or 1, that index is the value. The sum's cases begin at `least`, and its r is the nonces' sum.
     sum_case, sum_nonce = sum(values[question.blank :]) - question.least, sum(nonces[question.blank :])
     witnesses = list(zip(values, nonces, strict=True))
     if not question.blank:
@@ -267,6 +275,7 @@ def make_ballot(election: Parameters, secret: int, selected: Sequence[Collection
 
 
 def _signed_prefix(election: Parameters, ballot: Ballot) -> str:
+    """Return the text to sign. The signature is a Schnorr proof of knowing the exponent, with this as its prefix."""
     return f"sig|{fingerprint(compact(_unsigned_json(election, ballot)))}|"
 
 
@@ -278,6 +287,7 @@ def sign_ballot(election: Parameters, ballot: Ballot, secret: int, entropy: Entr
 def check_shape(election: Parameters, ballot: Ballot) -> None:
     """Raise Refused unless the ballot has the numbers of ciphertexts and proofs that the questions need."""
     # For each question, the sizes in bytes of the four fields of `Answer`. A proof has `PROOF_BYTES` for each case.
+    # `individual` has two cases per ciphertext, `overall` one per allowed sum and one for a flag, `blank` two or none.
     expected = [
         [CIPHERTEXT_BYTES * question.size]
         + [
@@ -291,7 +301,7 @@ def check_shape(election: Parameters, ballot: Ballot) -> None:
 
 
 def check_ballot(election: Parameters, ballot: Ballot) -> None:
-    """Verify the points, signature and proofs of a ballot. Raises Refused."""
+    """Verify a ballot's points, signature and proofs, but not whether its credential may vote. Raises Refused."""
     check_shape(election, ballot)
     check_point(ballot.credential, "the credential")
     check_knowledge(_signed_prefix(election, ballot), ballot.credential, ballot.signature, "the ballot's signature")
