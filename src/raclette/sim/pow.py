@@ -3,12 +3,13 @@
     run = run_pow(nodes=1_000, interval_ms=12_420, blocks=200, seed=1)
     run.stale_percent, run.quantile_ms(50), run.region_medians_ms()
 
-Fidelity "model" is one compiled loop (`fast.model`); "engine" runs the real `nakamoto` engine at every node. Equal
-seeds give equal figures and digests within the model's limits. Without numpy, "auto" selects the engines.
+Two settings say how a run is computed:
 
-The *kernel* is the implementation of the network: "reference" (Python) or "fast" (compiled). The *wiring* is the
-network's description, a `RelayNetwork`. To *seal* a block is to mine it. The *digest* is a hash of all events. Defaults
-follow the simulator SimBlock (Aoki et al. 2019).
+- `fidelity`: "engine" runs the real `nakamoto` state machine at every node. "model" replaces them by one compiled loop
+  (`fast.model`) without timestamps, difficulty changes or finality. Where these do not matter, both give equal results.
+- `kernel`: the network's implementation, "reference" (Python) or "fast" (compiled, with numpy). The model needs "fast".
+
+A *wiring* (`RelayNetwork`) describes the graph and its delays. Defaults follow SimBlock (Aoki et al. 2019).
 """
 
 from collections import Counter
@@ -36,9 +37,11 @@ BLOCK_BYTES = 535_000
 class PowRun:
     """A finished run. Blocks are numbered in order of their making; block 0 is genesis. Times in ns.
 
-    `arrivals(i)` says for each node when it had block i (-1: never); `places[node]` is its region's number.
-    `heads[node]` is the block that it followed at the end. `events` counts all events, including the `skipped`
-    announcements, which were redundant and so never queued. `lost` counts the messages that were sent and not received.
+    - By block: `parents`, `miners` (node numbers) and `sealed_at` (when it was mined). Genesis has 0 in each.
+    - By node: `heads` (its block at the end), `places` (its index into the names in `regions`), and `arrivals(i)` (when
+      it had block i; -1: never).
+    - `events` counts all events, including the `skipped` announcements, which were redundant and so never queued.
+      `lost` counts messages sent and not received. `digest` is a hash of the events, by which runs are compared.
     """
 
     kernel: str
@@ -107,7 +110,7 @@ class PowRun:
         sums, count = [0] * len(percents), 0
         for block in range(1, self.blocks + 1):
             delays = self.delays(block)
-            if len(delays) == len(self.heads):
+            if len(delays) == len(self.heads):  # the block reached every node
                 count += 1
                 for index, percent in enumerate(percents):
                     sums[index] += delays[(len(delays) - 1) * percent // 100]
@@ -142,10 +145,11 @@ def make_wiring(
 ) -> RelayNetwork:
     """Build a `RelayNetwork`; `changes` set its fields. Raises ConfigError.
 
-    The default is the six regions of 2019 with SimBlock's uplinks, which send a block only when the previous one has
-    arrived (with `stop_and_wait=False`, when it has left). With `delay_ms`, every message takes that long and a block
-    occupies both ports at `bits_per_s` (0: unlimited). Blocks are announced, unless `relay="pushed"`. `topology` is
-    "bitcoin", "regular" (of `degree`), "full" or a file.
+    - By default, nodes are spread over SimBlock's six world regions, with the latencies and bandwidths of 2019. A node
+      sends a block only when its previous one has arrived (with `stop_and_wait=False`, when that has left).
+    - With `delay_ms`, all links have that latency. Only then does `bits_per_s` apply, as bandwidth (0: unlimited).
+    - A node announces a block and sends it on request; with `relay="pushed"` it sends it unasked.
+    - `topology` is "bitcoin", "regular" (`degree` neighbours each), "full" or a file.
     """
     if not 1 <= nodes <= NODE_MASK:
         raise ConfigError(f"nodes: {nodes:,}; accepted are 1 to {NODE_MASK:,}")
@@ -175,8 +179,8 @@ def run_pow(
     """Mine `blocks` blocks, one every `interval_ms` in the mean, and let them spread.
 
     `power` is each node's hash rate (by default SimBlock's normal distribution). `fidelity` is "model", "engine" or
-    "auto" (the model where it works and no engine `parameters` are given). `network` is passed to `make_wiring`, unless
-    a `wiring` is given. Raises ConfigError.
+    "auto" (the model where it works and no engine `parameters` are given). `nodes`, `seed` and `network` go to
+    `make_wiring`, and are ignored if a `wiring` is given. Raises ConfigError.
     """
     if fidelity not in ("auto", "model", "engine"):
         raise ConfigError(f"fidelity: {fidelity!r} is unknown; accepted are auto, model, engine")
@@ -184,7 +188,7 @@ def run_pow(
         raise ConfigError(f"blocks: {blocks}; at least 1 is accepted")
     if wiring is None:
         wiring = make_wiring(nodes, seed=seed, **network)
-    chosen = choose_kernel(kernel)
+    chosen = choose_kernel(kernel)  # resolves "auto" to "fast" or "reference"
     if fidelity == "model" and (chosen != "fast" or parameters):
         why = f"; {reason}" if (reason := why_not()) else ""  # why the fast kernel is unavailable
         raise ConfigError(
@@ -200,7 +204,7 @@ def run_pow(
 
 
 def engine_run(relay: Relayed, wiring: RelayNetwork) -> PowRun:
-    """Return the result of a finished relay of engines."""
+    """Return the result of a finished simulation of engines, whose `register` has all blocks; `wires` is its kernel."""
     register, slots = relay.register, relay.register.slots  # `slots` has each block's number by its hash
     blocks = register.blocks
     return PowRun(
@@ -232,10 +236,12 @@ def run_model(
 
     if len(power) != wiring.nodes:
         raise ConfigError(f"power: {len(power)} hash rates for {wiring.nodes} nodes; give one for each node")
-    # Convert the difficulty to a hash target, and that to each miner's mean time for a block (`packed_search`).
+    # Convert the difficulty to a hash target. `work` is the mean time (ns) to meet it at one hash per second, and
+    # `packed_search` divides that by a miner's rate.
     work = search_work((1 << 256) // difficulty_for(power, interval_ms) - 1)
     mined = model.Model(wiring, [packed_search(work, rate) for rate in power], blocks)
     mined.run(heard)
+    # The first part covers the network's messages, and the second the timers and mined blocks.
     digest = blake2b((mined.rows.digest() + mined.trace_digest()).encode(), digest_size=32).hexdigest()
     return PowRun(
         kernel="fast",
@@ -256,6 +262,6 @@ def run_model(
 
 def _region_fields(wiring: RelayNetwork) -> dict[str, Any]:
     """Return the fields `places` and `regions` of a `PowRun`. Any six regions get the names of those of 2019."""
-    names = internet_2019().names
+    names = internet_2019().names  # `wiring.delays` has a row for each region
     regions = names if len(wiring.delays) == len(names) else tuple(f"place {i}" for i in range(len(wiring.delays)))
     return {"places": wiring.places, "regions": regions}

@@ -1,11 +1,13 @@
-"""Reorganisation scenarios for a chain and its mempool; each ends with `equivalence.compare`.
+"""Scenarios that test whether a reorganisation leaves any trace of the abandoned branch in a chain.
 
-A scenario is a list of small steps. Steps that name a missing block are skipped, so every sublist is a valid scenario
-and failures can be shrunk.
+The *subject*, a chain with its mempool and store, goes through forks and restarts. It must then equal a reference chain
+that got only the head's branch (`equivalence.compare`). `draw_steps` makes a scenario, and `ScenarioRunner` runs it:
 
-The *subject* is the chain and mempool under test. The comparison requires that it equals a reference chain that got
-only the head's branch. In steps, `numbers` are indices into `clients`, the list of available transactions. A block's
-`name` is an integer label, not its height; genesis is 0.
+    [Make(1, on=0, numbers=(0,)), Adopt(1), Make(2, on=0), Adopt(2)]  # transaction 0 must return to the mempool
+
+A block's `name` is an integer label, not its height; genesis is 0. `numbers` are indices into the runner's `clients`, a
+list of signed transactions, modulo its length. Steps that name a missing block are skipped, so every sublist is a valid
+scenario and failures can be shrunk.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -66,7 +68,7 @@ class Spoil:
 
 @dataclass(frozen=True, slots=True)
 class Adopt:
-    """Adoption of the block as head."""
+    """Adoption of the block as head, unless it conflicts with finality. There is no fork choice."""
 
     name: int
 
@@ -80,7 +82,7 @@ class Settle:
 
 @dataclass(frozen=True, slots=True)
 class Prove:
-    """Arrival of a certificate for a block on any branch."""
+    """Arrival of a certificate (opaque bytes here) for a block on any branch. It is stored, and finalises nothing."""
 
     name: int
 
@@ -94,7 +96,7 @@ class Restart:
 
 @dataclass(frozen=True, slots=True)
 class Compare:
-    """A comparison with the reference chain, after which a fresh chain starts."""
+    """A comparison with the reference chain, which modifies the subject; so a new subject then starts from genesis."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,7 +138,7 @@ class ScenarioRunner:
     ) -> None:
         self._make_subject, self._builder, self._transactions = make, builder, clients
         self._log = note or (lambda step, what, detail: None)
-        self._blocks = {0: Block(builder.chain.genesis)}
+        self._blocks = {0: Block(builder.chain.genesis)}  # by name, whether or not the subject has them
         self._names = {builder.chain.genesis.hash: 0}
         self.step = 0
         self.happened: dict[str, int] = {}
@@ -145,7 +147,7 @@ class ScenarioRunner:
     def _start_subject(self) -> None:
         """Start a new subject on an empty store. The blocks made so far stay available."""
         self._open(MemoryStore(crash_model=True))
-        self._certificates: dict[bytes, bytes] = {}
+        self._certificates: dict[bytes, bytes] = {}  # by hash of each finalised block, for the reference chain
         # Client transactions that the subject acknowledged. Those of earlier steps are synced to disk; those of the
         # current step may still be lost in a crash.
         self._acked_synced: list[Transaction] = []
@@ -158,6 +160,7 @@ class ScenarioRunner:
     def run(self, steps: Iterable[Step]) -> None:
         """Run all steps and the final comparison. Raises Mismatch."""
         for step in steps:
+            # Sync between steps, except before a restart, which needs unsynced writes to lose.
             if not isinstance(step, Restart):
                 self._subject.store.sync()
                 self._acked_synced += self._acked_unsynced
@@ -259,7 +262,7 @@ class ScenarioRunner:
             self._deliver_branch(block)
 
     def _plan(self, parent: Block, name: int, transactions_max: int) -> Plan:
-        """Return a block's header fields. Its name makes it unique, and every third block rewards a client."""
+        """Return a block's settings. Its name makes it unique, and every third block rewards a transaction's sender."""
         beneficiary = (
             self._transactions[name % len(self._transactions)].sender if name % 3 == 0 else keccak256(b"miner")[:20]
         )
@@ -269,6 +272,7 @@ class ScenarioRunner:
         parent = self._blocks.get(on)
         if parent is None or not self._deliver_branch(parent):
             return
+        # This block never enters `_blocks`, so its name need not be unused.
         good = self._builder.build(parent, self._plan(parent, name=1, transactions_max=0), transactions)
         bad = Block(replace(good.header, state_root=keccak256(good.header.state_root)), good.transactions)
         self._record_outcome("spoiled", on=on)
@@ -318,8 +322,8 @@ class ScenarioRunner:
     def _check_nothing_lost(self, expected: Iterable[Transaction], evicted_before: int = 0) -> None:
         """Check that each transaction of `expected` is in the pool, unless it would be refused.
 
-        The check stops if the eviction count is no longer `evicted_before`: evictions also remove dependent
-        transactions.
+        It tries to add each missing one, and so may change the pool. It stops if the pool's eviction count is no longer
+        `evicted_before` (0 for a new pool), since an eviction rightly removes a transaction and its dependants.
         """
         subject, pool = self._subject, self._subject.pool
         state = subject.chain.state(subject.chain.head.hash)
@@ -348,7 +352,7 @@ class ScenarioRunner:
     def _restart(self, lost: int) -> None:
         """Crash the store so that it loses its last `lost` unsynced batches, then open the subject on what is left."""
         store, chain = self._subject.store, self._subject.chain
-        self._acked_synced += [] if lost else self._acked_unsynced
+        self._acked_synced += [] if lost else self._acked_unsynced  # any of them may be in a lost batch
         self._acked_unsynced = []
         self._open(store.crash(keep=max(0, store.unsynced - lost)))
         reopened = self._subject.chain
@@ -360,8 +364,8 @@ class ScenarioRunner:
             self._check_nothing_lost(self._acked_synced)
 
     def _query_all_blocks(self) -> None:
-        """Check that each block's ancestors, state and receipts do not depend on the head."""
-        chain, reference = self._subject.chain, self._builder.chain
+        """Check each block's ancestors, state and receipts against the builder's, which no reorganisation touched."""
+        chain, builder_chain = self._subject.chain, self._builder.chain
         # Index only two transactions, so that a later step can meet an unfinished index.
         self._index.turn(2)
         # The state keys of the validator registry (roll) and of each sender's account.
@@ -370,14 +374,14 @@ class ScenarioRunner:
             header, state = chain.header(block.hash), chain.state_or_none(block.hash)
             if header is None or state is None:
                 continue
-            name, expected = self._names[block.hash], reference.state(block.hash)
+            name, expected = self._names[block.hash], builder_chain.state(block.hash)
             for key in keys:
                 if state.get(key) != expected.get(key):
                     raise Mismatch("state", f"what {key.hex()} holds after block {name} is another block's")
             for ancestor in self._with_ancestors(block):
                 if chain.hash_before(block.hash, ancestor.number) != ancestor.hash:
                     raise Mismatch("blocks", f"block {name} does not know its ancestor {self._names[ancestor.hash]}")
-            if chain.receipts(block.hash) != reference.receipts(block.hash):
+            if chain.receipts(block.hash) != builder_chain.receipts(block.hash):
                 raise Mismatch("blocks", f"the receipts of block {name} are another block's")
             # These calls and the `build` below only fill caches, which a later reorganisation could leave stale.
             chain.members(block.hash)
@@ -395,7 +399,7 @@ LISTS = 3
 def draw_steps(random: Random, count: int, transaction_count: int, *, finality: bool) -> list[Step]:
     """Draw a scenario of at least `count` steps that uses `transaction_count` transactions.
 
-    Without `finality`, it has no `Settle` steps.
+    It never has `Relay`, `Compare` or `Examine`, and has `Settle` only with `finality`. The odds are tuning choices.
     """
     steps: list[Step] = []
     names = [0]
@@ -421,7 +425,7 @@ def draw_steps(random: Random, count: int, transaction_count: int, *, finality: 
 def _draw_branch(random: Random, names: list[int], transaction_count: int, finality: bool) -> list[Step]:
     """Draw a short branch from a random block, and append its names to `names`; usually adopt its tip."""
     steps: list[Step] = []
-    parent = random.choice(names[-2:] if random.chance(1, 3) else names)
+    parent = random.choice(names[-2:] if random.chance(1, 3) else names)  # favour recent blocks, for longer branches
     for _ in range(random.choice((1, 1, 2, 3, 4))):
         name = len(names)
         numbers, most = _draw_numbers(random, transaction_count, size=8), random.choice((0, 1, 2, 3))
@@ -434,6 +438,7 @@ def _draw_branch(random: Random, names: list[int], transaction_count: int, final
 def _draw_numbers(random: Random, transaction_count: int, size: int) -> tuple[int, ...]:
     """Draw transaction numbers: up to `2 * size` in order, from one list or all; or up to `size` at random."""
     if random.chance(1, 2):
+        # List k has the numbers k, k + LISTS, ...; a stride of 1 mixes the lists, and so includes conflicts.
         return tuple(range(random.below(LISTS), transaction_count, random.choice((1, LISTS))))[: 2 * size]
     return tuple(sorted(random.sample(range(transaction_count), random.between(0, min(transaction_count, size)))))
 

@@ -1,8 +1,8 @@
 """The simulated network of a balance audit: nodes that pay each other, some of them twice with the same money.
 
-Afterwards `balances.py` recomputes each balance from the chain (the *books*); a balance is *legal* if it follows from
-valid payments. From `Simulation` comes the `world`, with the event queue and one host for each node. A node's *view*
-gives read access to its chain.
+The audit asks whether everyone ends up with the right amount. `AuditRun` remembers every payment that it signs.
+Afterwards `compute_books` recomputes each balance from the payments and rewards on the chain, and compares it with the
+ledger's. The result is the *books*; a balance is *legal* if it follows from valid payments.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -75,9 +75,9 @@ class Plan:
             accounts=self.nodes,
             balances=tuple(SAMPLE_BALANCE * (1 + node) for node in range(self.nodes)),
             workload=Workload(count=0),  # the audit sends its own payments
-            duration=SECOND,
+            duration=SECOND,  # only a minimum: the run goes on until the chain has `blocks`
             blocks=self.blocks,
-            limit=HOUR + self.blocks * MINUTE,
+            limit=HOUR + self.blocks * MINUTE,  # simulated time after which the run stops waiting for them
         )
 
 
@@ -114,7 +114,11 @@ class Audited:
 
 
 class AuditRun(Simulation):
-    """A simulation whose clients are the nodes' owners. `signed` holds all their payments by raw bytes."""
+    """A simulation whose clients are the nodes' owners. `signed` holds all their payments by raw bytes.
+
+    From `Simulation` come `world` (the event queue, and a host for each node), `genesis`, `_ledger`, `_signers` (the
+    nodes' keys), `archive` (the run's blocks) and `decode`. `view_of(host)` gives read access to a node's chain.
+    """
 
     def __init__(self, plan: Plan) -> None:
         """Set up the simulation. Raises ConfigError."""
@@ -123,19 +127,20 @@ class AuditRun(Simulation):
         # Raw payments by (payer, nonce or output that they spend): one, or two for a double spend.
         self._raws_by_spend: dict[tuple[int, Any], list[bytes]] = {}
         super().__init__(plan.config())
-        wallet_type = WALLETS[traits_of(plan.ledger).model]
+        wallet_type = WALLETS[traits_of(plan.ledger).model]  # the model is "accounts" or "outputs" (UTXO)
         self._wallets = [wallet_type(self._ledger, self.genesis.chain_id, n) for n in range(plan.nodes)]
-        # Node numbers by the account that receives the node's block rewards.
+        # Node numbers by the account that receives the node's block rewards. `books` relies on their ascending order.
         self._miners = {beneficiary_of(signer.public_key): node for node, signer in enumerate(self._signers)}
         self._random = Random(plan.seed, _STREAM)
-        # Schedule the first payment.
+        # `world.plan`, unrelated to `Plan`, schedules the call `action(argument)`: here the first payment.
         self.world.plan(PAYMENT_INTERVAL_NS, Kind.CLIENT, node=0, content=0, action=self._pay, argument=0)
 
     def _sent(self, raw: bytes) -> bool:
-        """Return whether a client signed this transaction; the audit's wallets count as clients."""
+        """Tell the checkers whether a client signed this transaction, so that the wallets' do not look forged."""
         return raw in self.signed or super()._sent(raw)
 
     def _double_spends(self, honest: Sequence[Host]) -> dict[str, int]:
+        """Count the wallets' double spends by their outcome on these hosts, for the report that `finish` makes."""
         return count_double_spends(map(self.decode, self.signed), self.archive, honest)
 
     def audit(self, progress: Callable[[int], None] = lambda height: None) -> Audited:
@@ -149,7 +154,7 @@ class AuditRun(Simulation):
 
     def _pay(self, turn: int) -> None:
         """Let the next node pay, or resubmit its payment that is not in a block yet."""
-        if not self._too_low():  # the chain has reached `plan.blocks`
+        if not self._too_low():  # inherited; empty once the lowest head has reached `plan.blocks`
             return
         # Schedule the next turn. `content` represents the event in the run's digest.
         next_time = self.world.kernel.now + PAYMENT_INTERVAL_NS
@@ -159,9 +164,10 @@ class AuditRun(Simulation):
         state = view.state(view.head.hash)
         signed_spends = {spends for payer, spends in self._raws_by_spend if payer == node}
         funds = self._wallets[node].funds(state, signed_spends) if state is not None else None
-        if funds is None:
+        if funds is None:  # nothing to spend in this turn
             return
-        # `funds.spends` is the next nonce or output. Sign a payment for it unless one is pending already.
+        # `funds.spends` is the next nonce or output; the wallet prefers one of `signed_spends` that is still unspent.
+        # Its payment is then sent again. Otherwise sign a new one, or skip the turn if the funds are too low.
         if (node, funds.spends) not in self._raws_by_spend and not self._sign(node, funds):
             return
         # The first payment goes to the payer's node, and a conflicting one to the node half-way round the list.
@@ -184,7 +190,7 @@ class AuditRun(Simulation):
         return True
 
     def _submit(self, node: int, raw: bytes) -> None:
-        with suppress(Refused):
+        with suppress(Refused):  # expected for a repeated or conflicting payment
             self.world.submit(node, self.decode(raw))
 
     # The chain
@@ -200,11 +206,11 @@ class AuditRun(Simulation):
         if state is None:
             raise Misuse(f"the state of block {view.head.number} is missing on the audited node")
         # A node owns two accounts: that of its wallet, and that of its block rewards.
-        final = [
+        final_balances = [
             sum(self._ledger.query("balance", [account], state) for account in (sample_key(node).address, miner))
             for miner, node in self._miners.items()
         ]
-        return compute_books(self.config.balances, self._blocks(view), self.signed, final)
+        return compute_books(self.config.balances, self._blocks(view), self.signed, final_balances)
 
     def _blocks(self, view: NodeView) -> Iterator[PaidBlock]:
         for number in range(1, view.head.number + 1):
@@ -214,5 +220,5 @@ class AuditRun(Simulation):
                 raise Misuse(f"block {number} is missing on the audited node")
             reward = view.reward(header)
             # A reward may have parts for other miners than the block's own.
-            others = [(self._miners[account], amount) for account, amount in other_parts(reward)]
-            yield PaidBlock(number, self._miners[header.beneficiary], own_part(reward), block.transactions, others)
+            to_others = [(self._miners[account], amount) for account, amount in other_parts(reward)]
+            yield PaidBlock(number, self._miners[header.beneficiary], own_part(reward), block.transactions, to_others)

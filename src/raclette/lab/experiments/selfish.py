@@ -1,11 +1,15 @@
 """Experiment: revenue and profitability threshold of selfish mining (Eyal and Sirer 2014).
 
-Their strategy SM1 runs at three levels of detail: as a compiled loop, on the real fork choice (the engine's block
-trees), and among whole consensus engines. The attacker has the share alpha of the hash power. In a tie, the share gamma
-of the honest power mines on its branch.
+Under their strategy SM1, an attacker with the share alpha of the hash power withholds its blocks, and publishes them to
+displace honest ones. In a tie, the share gamma of the honest power mines on its branch. Each result row compares a
+simulation with the paper's formula. There are three simulations, each with a parameter for its length:
 
-A *find* is a mined block, whether or not it ends up in the chain. To reduce variance, *profit* is the attacker's share
-of the chain less its actual share of the finds, rather than less alpha.
+- `blocks`: a compiled loop of SM1 alone. Only this one is used to search for the threshold.
+- `engine_blocks`: SM1 on the block trees that implement the real fork choice (0: skipped).
+- `world_blocks`: SM1 among whole consensus engines (0: skipped).
+
+A *find* is a mined block, in the chain or not. *Revenue* is the attacker's share of the chain. *Profit* is revenue less
+its share of the finds, which varies less than revenue less alpha. Standard errors come from `BATCHES` independent runs.
 """
 
 from math import sqrt
@@ -31,12 +35,12 @@ from raclette.lab.figures import Axis, Figure, Layer, Line
 
 EYAL_SIRER = Paper("Eyal and Sirer 2014, Majority is not enough", "equation 8")
 THRESHOLD = Paper("Eyal and Sirer 2014, Majority is not enough", "equation 9 and observation 1")
-# The bisection ends at this width.
+# The search for the threshold ends when it has narrowed alpha down to an interval of this width.
 _BISECTION_WIDTH = 1 / 4096
 # Whole engines make only two or three thousand blocks a second, so they run for one alpha: the largest up to this
 # limit. Forks are short there, so one that is undecided at the run's end hardly changes the result.
 _ALPHA_OF_SHORT_RACES = 0.4
-# The first random stream of each simulation; each batch of a run takes the next one.
+# A stream is one of a seed's random sequences. Batch i uses the stream given here plus i: keep these `BATCHES` apart.
 _STREAM_SM1, _STREAM_THRESHOLD, _STREAM_TREES = 16, 80, 144
 # (revenue, its error, profit, its error)
 _RevenueAndProfit: TypeAlias = tuple[float, StandardError, float, StandardError]
@@ -68,7 +72,7 @@ def _run_compiled_sm1(seed: int, stream: int, alpha: float, gamma: float, blocks
 
     batch_size = blocks // BATCHES
     # Each run is (attacker's blocks in the chain, all blocks in it, attacker's finds, all finds). `threshold` scales a
-    # probability to 64 bits.
+    # probability to 64 bits, and is unrelated to the profitability threshold.
     runs = [sm1(stream_key(seed, stream + i), threshold(alpha), threshold(gamma), batch_size) for i in range(BATCHES)]
     share, error = ratio_and_error([won for won, _, _, _ in runs], [length for _, length, _, _ in runs])
     profits = [won / length - attacker_finds / finds for won, length, attacker_finds, finds in runs]
@@ -121,7 +125,8 @@ def _revenue_rows(settings: Settings, alpha: float, gamma: float) -> list[Row]:
     world_blocks = settings.whole("world_blocks")
     whole_engine_alpha = max((a for a in settings.numbers("alpha") if a <= _ALPHA_OF_SHORT_RACES), default=0)
     if world_blocks and alpha == whole_engine_alpha:
-        # The kernel "reference" runs the engines. One run gives no error, so the compiled model's is scaled to it.
+        # "reference" is the simulator's Python kernel. One run gives no standard error, so take the compiled loop's and
+        # scale it, as errors fall with the square root of the number of blocks.
         share = run_attack(
             Selfish(), alpha, gamma, world_blocks, point_seed(seed, alpha, gamma), kernel="reference"
         ).revenue
@@ -142,6 +147,7 @@ def _revenue_rows(settings: Settings, alpha: float, gamma: float) -> list[Row]:
 def _row(
     quantity: str, point: dict[str, float], share: float, error: float, theory: float, blocks: int, seed: int
 ) -> Row:
+    """Return a row that passes if the revenue `share` is within a tolerance of `theory`, which `grounds` explains."""
     return compare(
         quantity,
         point,
@@ -164,6 +170,7 @@ def _threshold_row(settings: Settings, gamma: float) -> Row:
     _, _, _, error = _run_compiled_sm1(
         point_seed(settings.seed, gamma), _STREAM_THRESHOLD, max(estimate, _BISECTION_WIDTH), gamma, blocks
     )
+    # `tolerance` decides whether the row passes; `half_width` is only for the confidence interval that it shows.
     tolerance = _BISECTION_WIDTH + _threshold_error(theory, gamma, sampling_tolerance(error))
     _, profit_half_width = confidence_interval(0.0, error)
     half_width = _BISECTION_WIDTH / 2 + _threshold_error(theory, gamma, profit_half_width)
@@ -185,18 +192,19 @@ def _threshold_row(settings: Settings, gamma: float) -> Row:
 def _threshold_error(share: float, gamma: float, profit_error: float) -> float:
     """Return the error of the threshold `share` that results from an error in the profit.
 
-    It uses the profit's first and second derivatives, because the first is zero at gamma = 1.
+    That is the change d of alpha that moves the profit by that error: the lesser d from `slope * d = profit_error` and
+    `curvature * d**2 / 2 = profit_error`. The second is needed because the slope is zero at gamma = 1.
     """
-    step = 1e-4
+    step = 1e-4  # of the finite differences
     profits = [revenue(share + i * step, gamma) - (share + i * step) for i in (0, 1, 2)]
     slope = (profits[1] - profits[0]) / step
     curvature = (profits[2] - 2 * profits[1] + profits[0]) / step**2
-    linear = profit_error / slope if slope > 0 else 1.0
+    linear = profit_error / slope if slope > 0 else 1.0  # 1.0: the slope sets no bound
     return min(linear, sqrt(2 * profit_error / curvature)) if curvature > 0 else linear
 
 
 def _figure(settings: Settings, rows: list[Row]) -> Figure:
-    curve = [i / 200 for i in range(1, 100)]
+    curve = [i / 200 for i in range(1, 100)]  # values of alpha below 1/2
     layers: list[Layer] = [Line("honest", (0, 0.5), (0, 0.5), dashed=True)]
     for series, gamma in enumerate(settings.numbers("gamma"), start=1):
         shares = [revenue(alpha, gamma) for alpha in curve]

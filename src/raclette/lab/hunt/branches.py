@@ -1,11 +1,11 @@
 """Branch coverage of a protocol's code: whether each condition was ever true and ever false.
 
-During measurement the protocol's functions run from code recompiled with a mark at each comparison and condition, which
-slows a run by at most a tenth. Code that no schedule can reach is left to exams and tests: parameters, malformed
-messages, and the built-in protocols' limits far above what a short run holds.
+It shows what randomised runs have not tested. `branches_of` recompiles the protocol's source with *marks*: inserted
+calls that record the number of a `Branch`. Inside `Branches.watched`, each loaded function's `__code__` is the marked
+version, so existing references to the function are measured too. This slows a run by at most a tenth.
 
-A *mark* is an inserted call that records the number of a `Branch`. *Exams* are the conformance tests, and a *schedule*
-is the input of one randomised run. A protocol is *custom* (`is_own`) if a user supplies it.
+Code that such runs cannot reach is left to other tests, and gets no marks: parameters, malformed messages, and the
+built-in protocols' limits far above what a short run holds. A protocol is *custom* (`is_own`) if a user supplies it.
 """
 
 import ast
@@ -35,7 +35,10 @@ _LIMIT_NAME_PART = "_MAX"
 
 
 class Branch(NamedTuple):
-    """One outcome of a condition. `name` is "FUNCTION: CONDITION: yes" (or "no"), or "FUNCTION: CLAUSE"."""
+    """One outcome of a condition, or the entry into a `case` or `except`. `str` describes it as never taken.
+
+    `name` is like "module.Class.method: a < b: yes" (or "no"), or "module.function: except KeyError".
+    """
 
     file: str
     line: int
@@ -53,7 +56,8 @@ class Branch(NamedTuple):
 class _Marker(ast.NodeTransformer):
     """Transformer that rewrites a condition `x` to `(mark(k) is None) if x else (mark(k + 1) is not None)`.
 
-    A mark returns None, so the rewritten expression has the truth value of `x`.
+    A mark returns None, so the rewritten expression has the truth value of `x`. Branch k is `branches[k]`, in the
+    list to which the markers of all modules append. `_scope` names the enclosing module, classes and functions.
     """
 
     skips_limits = True
@@ -88,7 +92,7 @@ class _Marker(ast.NodeTransformer):
         return ast.copy_location(ast.IfExp(inner, mark_and_true, mark_and_false), node)
 
     def _mark_condition(self, node: ast.expr) -> ast.expr:
-        """Mark an expression of which only the truth value is used."""
+        """Mark an expression of which only the truth value is used. In `a and not b`, mark `a` and `b` separately."""
         if isinstance(node, ast.BoolOp):
             node.values = [self._mark_condition(value) for value in node.values]
             return node
@@ -156,12 +160,13 @@ class _CustomMarker(_Marker):
         """Register a branch, with its number in its name if the function already has an equal condition."""
         number = super()._add_branch(description, line)
         branch = self._branches[number]
+        # `passed` reports names, so equally named branches would count as one, as they do in built-in protocols.
         if any(other.name == branch.name for other in self._branches[:number]):
             self._branches[number] = branch._replace(name=branch.name.replace(": ", f"#{number}: ", 1))
         return number
 
     def visit_Module(self, node: ast.Module) -> ast.AST:
-        """Leave out the conditions of the top level, which ran at the import."""
+        """Skip top-level statements that contain no function: they ran at the import, and never run again."""
         node.body = [self.visit(child) if any(map(_is_function, ast.walk(child))) else child for child in node.body]
         return node
 
@@ -177,7 +182,7 @@ class _CustomMarker(_Marker):
         return self._mark_condition(node) if isinstance(node.op, ast.Not) else self.generic_visit(node)
 
     def visit_BoolOp(self, node: ast.BoolOp) -> ast.AST:
-        """Mark the calls of an `and` or `or` whose value is used, and keep that value."""
+        """Mark calls whose value must be kept: `x = f() or y` becomes `x = __mark_value__(f(), yes, no) or y`."""
         for index, value in enumerate(node.values):
             outcomes = (
                 self._add_outcomes(value)
@@ -194,7 +199,7 @@ class _CustomMarker(_Marker):
 
 
 class Branches:
-    """Instrumented code of the modules in `files`. `all` describes each mark; `seen` holds the marks passed."""
+    """Instrumented code of the modules in `files`. `seen` has the branches taken, as indices into `all` and `names`."""
 
     def __init__(self, modules: list[ModuleType], *, is_own: bool = False) -> None:
         self._marker_class = _CustomMarker if is_own else _Marker
@@ -208,7 +213,7 @@ class Branches:
             with suppress(OSError, TypeError):  # no source to instrument
                 trees[module] = ast.parse(inspect.getsource(module))
         self._modules = list(trees)
-        proof_only = proof_functions(trees.values())  # the lemmas of a safety proof, and their helpers
+        proof_only = proof_functions(trees.values())  # run-time checks of a proof, which need not take both outcomes
         for module, tree in trees.items():
             tree.body = [statement for statement in tree.body if statement not in proof_only]
             self._compile(module, tree)
@@ -219,10 +224,11 @@ class Branches:
         first_branch, path = len(self.all), Path(module.__file__ or module.__name__)
         marked = ast.fix_missing_locations(self._marker_class(module, path.name, self.all).visit(tree))
         code = compile(marked, path, "exec", dont_inherit=True)
+        # The new module is never executed; only its functions' code is used. The keys must match `_code_key`.
         codes = {(inner.co_qualname, inner.co_firstlineno): inner for inner in _nested_code_objects(code)}
         matched = [function for function in _functions_of(module) if _code_key(function.__code__) in codes]
         if not matched:
-            del self.all[first_branch:]
+            del self.all[first_branch:]  # no function would run this module's marks
             return
         self.files.append(path.name)
         self._functions += [(function, function.__code__, codes[_code_key(function.__code__)]) for function in matched]
@@ -233,7 +239,7 @@ class Branches:
 
     @contextmanager
     def watched(self) -> Iterator[None]:
-        """Run the instrumented code inside the context."""
+        """Clear `seen`, and run the marked code inside the context. It affects the whole process, and does not nest."""
         self.seen.clear()
         # Set for each run, since two protocols may share a module.
         for module in self._modules:
@@ -273,7 +279,7 @@ def _functions_of(module: ModuleType) -> Iterator[FunctionType]:
         if getattr(value, "__module__", None) != module.__name__:
             continue
         for member in list(vars(value).values()) if isinstance(value, type) else [value]:
-            # Unwrap properties and static methods.
+            # Unwrap properties (`fget`), cached properties (`func`), and static and class methods (`__func__`).
             for candidate in (member, *(getattr(member, name, None) for name in ("fget", "func", "__func__"))):
                 function = inspect.unwrap(candidate) if callable(candidate) else None
                 if isinstance(function, FunctionType) and function.__module__ == module.__name__:
@@ -298,9 +304,10 @@ def _instrument(protocol: ModuleType, *, is_own: bool) -> Branches:
 def _modules_used_by(protocol: ModuleType) -> Iterator[ModuleType]:
     """Yield the user's modules that a protocol has imported, and the protocols whose replica's class it extends."""
     for source in sources_of(protocol):
-        parts = source.name.removesuffix(".py").removesuffix("/__init__").split("/")
+        parts = source.name.removesuffix(".py").removesuffix("/__init__").split("/")  # a path like "pkg/votes.py"
         if set(parts[1:]).isdisjoint(_SKIPPED_SUBMODULES) and (module := sys.modules.get(".".join(parts))):
             yield module
+    # Every protocol's module has `make_engine`, which is a function or the replica's class itself.
     engine_factory = getattr(protocol, "make_engine", None)
     for base in inspect.getmro(engine_factory) if inspect.isclass(engine_factory) else ():
         if (base_module := inspect.getmodule(base)) and hasattr(base_module, "make_engine"):

@@ -1,9 +1,13 @@
 """The HTML report of a scenario: summary, metrics, figures and settings.
 
-A scenario is simulated once for each seed. A run's `fidelity` says what was simulated: whole nodes, only their
-consensus engines ("engine"), or a *race* of miners without a network ("instant"). *Liars* are Byzantine nodes. A
-protocol is `final_by_work` if its blocks become final by proof of work and not by votes. A *card* (`Fact`) shows one
-metric at the top of the page.
+A scenario is simulated once for each seed, so the runs share their settings, which are read from the first. Metrics
+are estimated over all runs. The chief ones appear as *cards* (`Fact`) at the top of the page, and all in a table.
+Cards and figures depend on the kind of scenario:
+
+- A *race* (`fidelity` "instant"): an attacker and honest miners, without a network.
+- Mining (`final_by_work`) or voting on a network of whole nodes, or of bare consensus engines (`fidelity` "engine").
+
+*Liars* are Byzantine nodes, and *stale* blocks are those off the main chain. `say` formats a number with its unit.
 """
 
 import json
@@ -39,10 +43,11 @@ from raclette.lab.report.violations import first_violations_per_checker
 from raclette.protocols import declaration_of
 from raclette.sim.record import RunRecord
 
-# Runs listed one by one; the JSON beside the page holds all.
+# Most runs in the list of seeds and in the table of violations; `runs.json` holds all.
 RUNS_SHOWN = 50
 # Maximum number of cards if the scenario does not name its own metrics.
 CARDS_MAX = 6
+# Keys of `METRICS` for each kind of scenario. "double spends" is a race whose attacker tries to revert payments.
 _DEFAULT_CARDS = {
     "mined": ("height", "stale-rate", "deepest-reorg", "block-interval"),
     "voted": ("transactions", "latency-p50", "latency-p99", "finality-p50", "messages-per-block", "evidence"),
@@ -53,7 +58,7 @@ _DEFAULT_CARDS = {
 
 @dataclass(frozen=True)
 class Run:
-    """One run's report (`SimReport.to_json()`) and record."""
+    """One run: `report` has its totals (`SimReport.to_json()`), and `record` its timeline of blocks and traffic."""
 
     report: Mapping[str, Any]
     record: RunRecord
@@ -79,7 +84,8 @@ def write_run_report(
     """Write `report.html`, `figures/` and `runs.json` into `directory`, and return the page's path.
 
     `scenario` is the file's text, `replay` the command that repeats it and `replay_of` that for one seed. `answer`
-    replaces the generated summary; `metrics` select the cards. Raises OSError, and ValueError without runs.
+    replaces the generated summary at the top, and `notes` are paragraphs below it. `metrics` select the cards.
+    Raises OSError, and ValueError without runs.
     """
     if not runs:
         raise ValueError("a report needs at least one run")
@@ -103,7 +109,7 @@ def write_run_report(
     with document.folded("More figures"):
         for figure in collapsed:
             document.figure(figure)
-    with document.folded("All numbers"):
+    with document.folded("All numbers"):  # the untitled column has the confidence interval
         document.table(("quantity", "value", "", "theory", "name in files"), list(_metric_rows(summaries)))
     with document.folded("Settings, and how to run it again"):
         document.pairs(_settings(runs))
@@ -125,7 +131,7 @@ def _summarise_metrics(runs: Sequence[Run]) -> dict[str, dict[str, Any]]:
     """Summarise all metrics over the runs, with their theoretical values.
 
     Each entry has `mean`, `unit`, the 95 % interval `low` to `high`, the number of `runs` that measured it, the number
-    `of` all runs, and `published` if a formula predicts it.
+    `of` all runs, and `published`, the theoretical value, if there is one. Without an interval, its ends are None.
     """
     # Imported late: `metrics` imports this package.
     from raclette.lab.scenario.metrics import measure, summarise
@@ -152,7 +158,7 @@ def _cards(runs: Sequence[Run], summaries: Mapping[str, Mapping[str, Any]], metr
         kind = "double spends" if "success-rate" in summaries else "race"
     # Evidence of misbehaviour gets a card only if there are liars.
     defaults = [name for name in _DEFAULT_CARDS[kind] if name != "evidence" or record.liars]
-    chosen = [name for name in metrics or defaults if name in summaries]
+    chosen = [name for name in metrics or defaults if name in summaries]  # only those that some run measured
     for name in chosen if metrics else chosen[:CARDS_MAX]:
         entry = summaries[name]
         remark = f"theory: {say(entry['published'], entry['unit'])}" if "published" in entry else ""
@@ -165,7 +171,7 @@ def _interval_text(entry: Mapping[str, Any]) -> str:
     """Describe the 95 % interval of several runs, and say if some runs had no measurement."""
     low, high = ("" if entry[end] is None else say(entry[end], entry["unit"]) for end in ("low", "high"))
     parts = [f"95 % interval: {low} to {high}"] if low != high else []
-    if parts and entry["runs"] == 2:  # Student's factor is then 12.7
+    if parts and entry["runs"] == 2:  # the interval would span 12.7 standard errors each way (Student's t)
         parts = ["mean of two runs, too few for a useful interval"]
     if entry["runs"] < entry["of"]:
         parts.append(f"measured in only {entry['runs']} of {entry['of']} runs")
@@ -194,7 +200,7 @@ def _add_violations(document: Document, runs: Sequence[Run]) -> None:
         for run in broken[:RUNS_SHOWN]
         for violation in first_violations_per_checker(run.report["violations"])[0]  # [1] counts the omitted ones
     ]
-    with document.folded("What broke, when and where"):
+    with document.folded("What broke, when and where"):  # adds nothing if there are no rows
         document.table(("seed", "what broke", "at", "where", "how"), rows)
 
 
@@ -205,7 +211,7 @@ def _settings(runs: Sequence[Run]) -> dict[str, Any]:
         "Protocol": first["protocol"],
         "Nodes": "none: miners race without a network" if race else f"{first['nodes']:,}",
         "Network": "" if race else first["network"],
-        "Liars": ", ".join(dict.fromkeys(first.get("liars", {}).values())),
+        "Liars": ", ".join(dict.fromkeys(first.get("liars", {}).values())),  # each behaviour once
         "Seeds": ", ".join(str(run.seed) for run in runs[:RUNS_SHOWN]),
         "Digest of the run" if len(runs) == 1 else "Digest of the first run": first["digest"],
     }
@@ -247,11 +253,11 @@ def _figures(runs: Sequence[Run], shown_record: RunRecord) -> tuple[list[Figure]
         double_spends = double_spend_figure(reports)
         main, collapsed = [double_spends or earnings_figure(runs), reorg_depths_figure(reports)], [tree]
     elif declaration_of(shown_record.protocol).final_by_work:
-        spread = (
+        propagation = (
             [propagation_figure(records), delay_by_region_figure(records)] if shown_record.fidelity == "engine" else []
         )
         main = [
-            *spread,
+            *propagation,
             attack_revenue_figure(records),
             tree,
             with_seed(growth_figure(shown_record)) if shown_record.faults else None,
@@ -262,6 +268,7 @@ def _figures(runs: Sequence[Run], shown_record: RunRecord) -> tuple[list[Figure]
             [messages_figure(records), bytes_figure(records)],
             with_seed(growth_figure(shown_record)),
         )
+        # A disturbed run leads with its course over time, and an undisturbed one with distributions and traffic.
         if shown_record.faults or shown_record.liars:
             main, collapsed = (
                 [with_seed(latency_scatter_figure(shown_record))],
@@ -270,7 +277,8 @@ def _figures(runs: Sequence[Run], shown_record: RunRecord) -> tuple[list[Figure]
             (main if shown_record.faults else collapsed).append(chain_growth)
         else:
             main, collapsed = [wait_distributions_figure(records), *traffic], [chain_growth]
-        # Show the tree only after a reorganisation, not for proposals that merely got no votes.
+        # Show the tree only after a reorganisation, not for proposals that merely got no votes. `heads` lists all
+        # changes of a node's head, and `removed` counts the blocks that one reverted.
         reorganised = any(change.removed and shown_record.honest[change.node] for change in shown_record.heads)
         committees = with_seed(stake_and_leaders(shown_record) or seats_by_day(shown_record))
         main, collapsed = (

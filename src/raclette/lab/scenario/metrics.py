@@ -1,9 +1,15 @@
 """The metrics of a run: name, unit and definition of each. `simulation-metrics.md` is generated from this table.
 
-Metrics are computed from a run's *report* (its totals, as JSON) and its *record* (the timeline of blocks and
-transactions, in ns). The *fidelity* says what ran: whole nodes, only consensus engines, or, if "instant", a mining
-*race* between an attacker and honest miners. A wait is *censored* if the run ended before it did. *Liars* are Byzantine
-nodes. A *term* is the period of one validator set, and its last block is the *border*.
+`measure` computes them from one run's *report* (its totals, as JSON) and *record* (the timeline of blocks and
+transactions, in ns). `summarise` combines several runs. To add a metric, extend `_ALL`; list a proportion or a count of
+rare events in `summary.py` too, which chooses the confidence interval. The definitions use these words:
+
+- The *fidelity* says what ran: whole nodes, bare consensus engines ("engine"), or a mining *race* between an attacker
+  and honest miners without a network ("instant").
+- *The chain* is the main chain at the run's end. *Liars* are Byzantine nodes.
+- The *warm-up* is the time before `record.warm_up` (0: none).
+- A wait is *censored* if the run ended before it did, so that only a lower bound is known.
+- A *term* is the period of one validator set, and its last block is the *border*.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -49,7 +55,7 @@ def _ratio(part: float, whole: float, scale: int = 1) -> float | None:
 
 
 def _needs_whole_nodes(compute: Measure) -> Measure:
-    """Restrict a measure to runs with clients and ledgers."""
+    """Make a measure return None for bare engines, which have no clients and ledgers."""
     return lambda report, record: None if record.fidelity == "engine" else compute(report, record)
 
 
@@ -59,13 +65,13 @@ def _needs_all_blocks(compute: Measure) -> Measure:
 
 
 def _after_warm_up(compute: Measure) -> Measure:
-    """Restrict a count to runs that outlast their warm-up."""
+    """Make a count None, not 0, if the run ended during its warm-up. `compute` itself must leave the warm-up out."""
     return lambda report, record: None if record.warm_up > record.end else compute(report, record)
 
 
 def _unfinished(report: Report, record: RunRecord) -> int | None:
     waits = measures.latencies(record)
-    return len(waits.censored) if waits.ended or waits.censored else None
+    return len(waits.censored) if waits.ended or waits.censored else None  # None: no transaction to measure
 
 
 def _stale_blocks(report: Report, record: RunRecord) -> int:
@@ -78,6 +84,7 @@ def _blocks_made(report: Report, record: RunRecord) -> int:
 
 
 def _deepest_reorg(report: Report, record: RunRecord) -> float | None:
+    # `heads` lists every change of a node's head; `removed` is the number of blocks that it reverted.
     return max((change.removed for change in record.heads if record.honest[change.node]), default=None)
 
 
@@ -88,7 +95,7 @@ def _liars_blocks(report: Report, record: RunRecord) -> float | None:
 
 def _per_block(key: Literal["messages", "bytes"]) -> Measure:
     def compute(report: Report, record: RunRecord) -> float | None:
-        if record.traffic:
+        if record.traffic:  # the totals since the warm-up; empty if they were not recorded
             per_block = measures.traffic_per_block(record)  # (messages, bytes)
             return None if per_block is None else per_block[("messages", "bytes").index(key)]
         # Only the whole run's totals are known, so a warm-up cannot be left out. Proof of work at engine fidelity does
@@ -114,11 +121,13 @@ def _gain(report: Report, record: RunRecord) -> float | None:
 
 
 def _attempts(report: Report, record: RunRecord) -> int | None:
+    """Count a race's finished double spends; return None if the attacker follows another strategy."""
     attacker = _miner_group(report)
     return attacker["successes"] + attacker["failures"] if "successes" in attacker else None
 
 
 def _double_spends(key: str) -> Measure:
+    """Read a count of conflicting transactions among nodes. Races count theirs as "attempts" and "successes"."""
     return lambda report, _: report.get("double_spends", {}).get(key)
 
 
@@ -263,7 +272,7 @@ _ALL = (
         "terms", "validator changes", "changes",
         "borders that an honest node has passed",
         _WHOLE_RUN,
-        lambda _, record: len(record.terms) - 1 if record.terms else None,
+        lambda _, record: len(record.terms) - 1 if record.terms else None,  # empty if the validators never changed
     ),
     Metric(
         "border-pause", "longest pause at a validator change", "ms",
@@ -371,7 +380,7 @@ def check_metrics(names: Sequence[str], *, race: bool = False) -> None:
 def measure(
     names: Sequence[str], report: Mapping[str, Any], record: RunRecord, *, race: bool = False
 ) -> dict[str, float]:
-    """Return the named metrics (default: all) that the run has, and the counts on which their intervals rest."""
+    """Return the named metrics and their `_TRIALS_AND_HITS`, or without names all of `metrics_of`; omit any None."""
     names = [*names, *(count for name in names for count in _TRIALS_AND_HITS.get(name, ()))]
     values = {name: METRICS[name].of(report, record) for name in names or metrics_of(race=race)}
     return {name: round(value, 6) for name, value in values.items() if value is not None}

@@ -1,10 +1,13 @@
 """Storage of a sweep's results: a journal while it runs, Parquet and CSV at the end.
 
-The journal has one JSON line per run, synced before the run counts as finished. A torn last line is dropped, and that
-run is repeated.
+A sweep runs a scenario for many values of some settings (the *swept* values), and can resume after an interruption.
+A *cell* is one run, named by a hash of its inputs. Its *row* has that name, its swept values and its results.
 
-A *cell* is one run of the sweep, named by a hash of its inputs, and a *row* holds its results. The file `PLAN`
-describes the sweep; its key "plan" is the plan's name, a hash of all cells' names.
+- `JOURNAL` has a JSON line for each row, synced before the run counts as finished. A torn last line is dropped, and
+  that run is repeated. Of several lines for one cell, the last counts.
+- `PLAN` describes the sweep. Its key "plan" identifies it, by a hash of all cells' names. "software", "sources" and
+  "files" record the code and data behind the rows, so that the caller can detect a change before it resumes.
+- `TABLE` and `SHEET` get the rows at the end, from `write_parquet` and `write_csv`.
 """
 
 import csv
@@ -34,7 +37,7 @@ class Journal:
     """
 
     def __init__(self, directory: Path, plan: Mapping[str, Any]) -> None:
-        """Open or create the journal, and save `plan`. Raises ConfigError if the directory holds another sweep."""
+        """Open the journal, and write `plan` to `PLAN` if that is absent. Raises ConfigError for another sweep."""
         software()  # caches Raclette's version now, since it may be upgraded during the runs
         self.directory = directory
         directory.mkdir(parents=True, exist_ok=True)
@@ -45,8 +48,8 @@ class Journal:
             raise ConfigError(f"--out {directory}: holds another sweep; give an empty directory or the same arguments")
         path = directory / JOURNAL
         self.rows: dict[str, Row] = {row["cell"]: row for row in _read_and_repair_journal(path)}
-        self._plan = read_json(directory / PLAN)
-        # Rows without a list of versions come from the one release that stored none, `UNIDENTIFIED`.
+        self._plan = read_json(directory / PLAN)  # unlike `plan`, it has what `_save` added earlier
+        # With no rows, stored versions are void. Rows without versions come from the release `UNIDENTIFIED`.
         stored_versions = self._plan.get("software")
         self.software: list[str] = (
             [*map(str, stored_versions if isinstance(stored_versions, list) else [UNIDENTIFIED])] if self.rows else []
@@ -65,7 +68,7 @@ class Journal:
 
     @property
     def sources(self) -> Mapping[str, str]:
-        """The hashes of the user's source files that made the rows; empty in a folder of release 0.18.1 or earlier."""
+        """The hash of each of the user's source files that made the rows; empty if none were used or none recorded."""
         digests = self._plan.get("sources")
         return digests if isinstance(digests, dict) else {}
 
@@ -75,7 +78,7 @@ class Journal:
 
     @property
     def files(self) -> Mapping[str, str] | None:
-        """The hashes of the data files that made the rows; None in a folder of release 0.19 or earlier."""
+        """The hash of each data file that made the rows, by path; empty if none were used, None if not recorded."""
         digests = self._plan.get("files")
         return digests if isinstance(digests, dict) else None
 
@@ -88,10 +91,12 @@ class Journal:
         write_file(self.directory / PLAN, (json.dumps(self._plan, indent=1) + "\n").encode())
 
     def forget_failures(self) -> None:
-        """Drop the runs that did not finish from `rows`, so that they are run again.
+        """Drop the runs that did not finish from `rows`, so that they are run again. The file keeps their lines.
 
-        The cause may have passed: a killed worker, a lack of memory, a full disk. Such a row has an "error", or, if the
-        exception arose inside the simulation, the violation "exception". The latter is kept if the scenario expects it.
+        The cause may have passed: a killed worker, a lack of memory, a full disk. A row is dropped if:
+        - it has an "error", a failure outside the simulation; or
+        - the simulation raised an exception, which "violated" ("checker: detail; ...") lists as the checker
+          "exception", and the scenario does not expect that ("as_expected" is false).
         """
         self.rows = {
             name: row
@@ -109,7 +114,7 @@ class Journal:
 
 
 def stored_plan(directory: Path) -> Any:
-    """Return the name of the plan in `directory`: None if it has no sweep, "" if unnamed. Raises ConfigError."""
+    """Return the stored sweep's identifying hash: None without `PLAN`, "" if that lacks it. Raises ConfigError."""
     if not (directory / PLAN).exists():
         return None
     description = read_json(directory / PLAN)
@@ -125,7 +130,7 @@ def _read_and_repair_journal(path: Path) -> list[Row]:
     rows: list[Row] = []
     lines = text.split("\n")
     for number, line in enumerate(lines, 1):
-        if not line.strip(" \t,"):
+        if not line.strip(" \t,"):  # blank lines, and commas around a row, are tolerated
             continue
         try:
             row = parse_json(line.strip(" \t,"))
@@ -137,7 +142,7 @@ def _read_and_repair_journal(path: Path) -> list[Row]:
             raise TextError("not a row of a sweep: the key 'cell' is missing", number, str(path))
         rows.append(row)
     normalised = "".join(json.dumps(row) + "\n" for row in rows).encode()
-    if normalised != data:
+    if normalised != data:  # else `add` could append to an unfinished line
         write_file(path, normalised)
     return rows
 
@@ -148,12 +153,12 @@ def write_parquet(rows: Iterable[Row], path: Path) -> None:
     import pyarrow.parquet as pq
 
     all_rows = list(rows)
-    names = list(dict.fromkeys(name for row in all_rows for name in row))
+    names = list(dict.fromkeys(name for row in all_rows for name in row))  # in order of first appearance
     columns = {}
     for name in names:
         values = [row.get(name) for row in all_rows]
         kinds = {type(value) for value in values if value is not None}
-        if len(kinds) > 1 and kinds != {int, float}:
+        if len(kinds) > 1 and kinds != {int, float}:  # Arrow turns mixed numbers into floats itself
             values = [None if value is None else str(value) for value in values]
         columns[name] = values
     temporary = path.with_suffix(".part")
@@ -194,7 +199,7 @@ def results_of(row: Mapping[str, Any]) -> Row:
 
 
 def flat(report: Mapping[str, Any], prefix: str = "") -> Row:
-    """Flatten a report into a row: nested keys get dotted names, and lists become their lengths."""
+    """Flatten a run's report into a row. Lists become their lengths: `{"a": {"b": [7, 8]}}` gives `{"a.b": 2}`."""
     row: Row = {}
     for key, value in report.items():
         name = f"{prefix}{key}"

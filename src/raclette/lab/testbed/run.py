@@ -1,9 +1,11 @@
 """One run of a scenario on real processes: start, load, faults, settling and verdict.
 
-The scenario is given as the simulator's `SimConfig`, with times in ns, and the results have the simulator's form. The
-*wires* are the network between the processes, and *emulate* if they can delay and drop packets. The *tracker* tells
-nodes their peers. The network has *settled* once all nodes run and share a chain with all the clients' transactions. A
-block is referred to by its index in the record's `blocks`.
+Input (`SimConfig`, with times in ns) and results have the simulator's form, so that real and simulated runs can be
+compared. After the load and the faults, the network must *settle*: all nodes run, and share a chain with all the
+clients' transactions.
+
+The *wires* are the network between the processes; `wires.emulates` if they can delay and drop packets. The *tracker*
+is the server that tells nodes their peers.
 """
 
 import asyncio
@@ -42,9 +44,8 @@ from raclette.wallet.client import RpcError, Unreachable
 
 # Interval between checks of whether the network has settled.
 POLL_INTERVAL_S = 0.1
-# Blocks by which branch tips may differ under continuous mining and still count as settled: short forks are normal, and
-# on an overloaded machine all nodes may never show the same head at once. The clients' transactions must be in the
-# common prefix.
+# Under mining, the lowest head may be this many blocks above the heads' common ancestor in a settled network: short
+# forks are normal, and on an overloaded machine all nodes may never show the same head at once.
 APART_MAX = 2
 
 
@@ -73,7 +74,7 @@ async def run_on_processes(
     plan = NetworkPlan(
         folder,
         nodes=config.nodes,
-        observers=config.observers,
+        observers=config.observers,  # how many nodes do not vote; unrelated to `RunObserver`
         protocol=config.protocol,
         ledger=config.ledger,
         parameters=_simulated_parameters(config),
@@ -84,7 +85,8 @@ async def run_on_processes(
         profiles=profiles,
     )
     progress(f"starting {config.nodes} processes on {wires.name}")
-    # Delete an earlier run's files, and mark those that `LocalNetwork` writes so that the next run may delete them.
+    # `cleared` locks the folder and deletes an earlier run's files. `marking` lists the files that `LocalNetwork`
+    # writes, so that the next run may delete them. `async with` starts and stops the processes.
     with cleared(folder):
         with marking(folder):
             network = LocalNetwork(plan)
@@ -103,7 +105,11 @@ def _simulated_parameters(config: SimConfig) -> dict[str, Any]:
 
 
 class _Runner:
-    """One run over a network that is up."""
+    """One run over a network that is up.
+
+    Three parts work concurrently: `_clients` submit transactions, `_faults` injects faults, and `_observer` follows the
+    nodes over RPC and fills `_record`. A block is an index into `_record.blocks`, and times count from the start.
+    """
 
     def __init__(self, config: SimConfig, network: LocalNetwork, wires: Wires, progress: Callable[[str], None]) -> None:
         self._config = config
@@ -157,16 +163,16 @@ class _Runner:
         verdicts.exactly_once()
         await verdicts.supply(sum(int(entry["balance"], 0) for entry in self._network.genesis.alloc.values()))
         await verdicts.outcomes(config.workload.calls, self._clients.hashes)
-        await count_frames(self._network.nodes, self._record)
-        self._record.orders = self._clients.transaction_times()
-        self._observer.finish()
+        await count_frames(self._network.nodes, self._record)  # fills the record's `sent` and `sent_bytes`
+        self._record.orders = self._clients.transaction_times()  # an "order" is a client's transaction
+        self._observer.finish()  # marks the record's main chain and final blocks
         return RunResult(await self._report(verdicts), self._record)
 
     async def _wait_until_settled(self, config: SimConfig) -> str:
         """Wait until the scenario has ended and settled, or timed out; return the unmet condition, or "".
 
         After the last fault and transaction, the network has `config.settle` ns to settle. While the chain is below a
-        required height, the wait extends to `config.limit`.
+        required height, the wait extends to the time `config.limit`, if that is later.
         """
         scenario_end = max(config.duration, quiet_from(config.faults), config.workload.end(config.seed))
         deadline = scenario_end + config.settle
@@ -189,6 +195,7 @@ class _Runner:
             return f"{self._clients.waiting} transactions are not executed"
         heads = [self._observer.head(index) for index in range(self._record.nodes)]
         common = self._common_ancestor(heads)
+        # A node that merely lags is no fork: its head is then the common ancestor.
         if min(self._height(head) for head in heads) - self._height(common) > self._fork_depth_max:
             return f"{len(set(heads))} different heads"
         on_common_chain = {
@@ -199,7 +206,7 @@ class _Runner:
 
     def _common_ancestor(self, heads: Sequence[int]) -> int:
         """Return the newest common ancestor of the heads."""
-        branches = [self._observer.branch(head) for head in heads]
+        branches = [self._observer.branch(head) for head in heads]  # each from the head down to genesis
         rest = [set(branch) for branch in branches[1:]]
         return next(block for block in branches[0] if all(block in branch for branch in rest))
 
@@ -249,9 +256,9 @@ class _Runner:
             "height": head.height,
             "head": head.hash,
             "violations": verdicts.violations,
-            "transactions": len(waits.ended),
+            "transactions": len(waits.ended),  # those that were executed
             "submitted": config.workload.count,
-            "virtual_ms": self._observer.now // MILLISECOND,
+            "virtual_ms": self._observer.now // MILLISECOND,  # real time, under the simulator's key
             "p50_ms": waits.percentile_ms(50),
             "p99_ms": waits.percentile_ms(99),
             "messages": {kind: sum(row) for kind, row in sorted(record.sent.items())},
@@ -259,6 +266,6 @@ class _Runner:
             "packets": dict(packet_counts),
             "refused": dict(sorted(self._clients.refused.items())),
             "crashes": self._faults.crashes,
-            "skipped": [vars(each) for each in skipped],
+            "skipped": [vars(each) for each in skipped],  # the parts of the scenario that were not reproduced
             **await self._elections(),
         }

@@ -7,8 +7,12 @@ same seed, the model gives the same events and digest as that protocol's state m
 It leaves out headers and their timestamps, difficulty rules (every block weighs the same), finality, and the bounds on
 what a node keeps (orphans, window of the tree).
 
-A block is identified by its *slot*, a serial number; genesis has 0. An *orphan* waits for its parent. Times are in ns.
-`net` has the network's arrays (`block_relay`), in which each block occupies a *row* until all nodes have it.
+`mine` is the event loop; it and its helpers are compiled, and cannot allocate. So it returns whenever it needs memory,
+and `Model.run` provides that and calls it again. The state is in arrays: `miners` for the nodes, and `net` for the
+network (`block_relay`), which forwards received blocks by itself. The module `pending` has the timers and searches.
+
+A block is identified by its *slot*, a serial number; genesis has 0. Until all nodes have it, it also occupies a
+reusable *row* of per-node state in `net`. An *orphan* is a block that waits for its parent. Times are in ns.
 """
 
 from collections.abc import Callable
@@ -67,7 +71,8 @@ from raclette.sim.relay_network import KEPT, RelayNetwork
 Ints = npt.NDArray[Any]
 ProgressCallback: TypeAlias = Callable[[int], object]
 
-# Timers by number, in the order in which the engine first sets them. One restarts a search, the other starts one.
+# Timers by number, in the order in which the engine first sets them. Both start a new search: REFRESH_TIMER when an
+# engine would renew its block's timestamp, and MINE_TIMER `SETTLE_NS` (the 2 ms) after a change of head.
 REFRESH_TIMER, MINE_TIMER = 0, 1
 REFRESH_NS = TIME_REFRESH_MS * MILLISECOND
 # Indices of `Miners.meta` after those of `pending`: the slot allocated for the next block (0: none), and the first
@@ -84,22 +89,19 @@ SLOT_NEEDED, ORPHANS_FULL = range(SHARED_REASONS, SHARED_REASONS + 2)
 
 
 class Miners(NamedTuple):
-    """The miners' state. The module `pending` describes the fields from `meta` to `sizes`, and `trace`.
+    """The miners' state. `pending` manages the fields from `meta` to `sizes`, and `trace`."""
 
-    `known[slot, node]` marks blocks in the node's tree. `waiting` holds linked lists of orphans: (block, next entry).
-    """
-
-    meta: Ints
+    meta: Ints  # the run's scalar variables
     seed: Ints
-    nodes: Ints
-    timers: Ints
-    queues: Ints
-    sizes: Ints
-    blocks: Ints  # by slot
-    known: Ints
-    waiting: Ints
+    nodes: Ints  # [attribute, node], such as HEAD
+    timers: Ints  # [timer, DUE_AT, node]: when it fires (0: not set)
+    queues: Ints  # for each timer, a heap of all nodes' events
+    sizes: Ints  # the lengths of those heaps
+    blocks: Ints  # [slot, column]
+    known: Ints  # [slot, node]: 1 if the node has the block and all its ancestors
+    waiting: Ints  # [entry, column]: a linked list of orphans' slots for each node; entries are never reused
     branch: Ints  # scratch space: the queue of blocks in `_connect`
-    trace: Ints
+    trace: Ints  # fired timers and ended searches that the digest does not cover yet
 
 
 def make_miners(seed: int, means: list[int], blocks: int) -> Miners:
@@ -109,7 +111,7 @@ def make_miners(seed: int, means: list[int], blocks: int) -> Miners:
         **allocate_shared(seed, count, NODE_ROWS, timers=2, blocks=blocks, meta_length=META_LENGTH),
         blocks=np.zeros((blocks + 1, 4), dtype=np.int64),
         known=np.zeros((blocks + 1, count), dtype=np.uint8),
-        waiting=np.zeros((1024, 2), dtype=np.int64),
+        waiting=np.zeros((1024, 2), dtype=np.int64),  # `Model.run` doubles it when it is full
         branch=np.zeros(blocks + 1, dtype=np.int64),
     )
     miners.nodes[MEAN_SEARCH] = means
@@ -131,7 +133,7 @@ def _start_mining(net: RelayArrays, miners: Miners, time: Number, node: Number) 
 
 
 def _connect(miners: Miners, node: Number, slot: Number) -> Number:
-    """Add a block and its waiting descendants to the node's tree; return the best block."""
+    """Add a block and its waiting descendants to the node's tree; return the highest, or the head if none is higher."""
     best = miners.nodes[HEAD, node]
     miners.branch[0] = slot
     count = 1
@@ -185,7 +187,7 @@ def _add_block(net: RelayArrays, miners: Miners, time: Number, node: Number, slo
 
 def _create_block(net: RelayArrays, miners: Miners) -> None:
     """Create the block of the search that ends first."""
-    time = miners.meta[FIRST_END]
+    time = miners.meta[FIRST_END]  # read before `end_search` moves it on to the next search
     node = end_search(net, miners)
     slot = miners.meta[NEXT_SLOT]
     parent = miners.nodes[HEAD, node]
@@ -193,7 +195,7 @@ def _create_block(net: RelayArrays, miners: Miners) -> None:
     miners.blocks[slot, HEIGHT] = miners.blocks[parent, HEIGHT] + 1
     miners.blocks[slot, MINER] = node
     miners.blocks[slot, TIME] = time
-    miners.meta[NEXT_SLOT] = 0
+    miners.meta[NEXT_SLOT] = 0  # used up: `mine` will ask for another
     mark_held(net, time, slot, net.slots[slot, ROW], node, KEPT)  # KEPT: not announced yet
     _add_block(net, miners, time, node, slot)
     announce(net, time, slot, node)
@@ -211,7 +213,7 @@ def start_all(net: RelayArrays, miners: Miners) -> None:
 
 @compiled
 def mine(net: RelayArrays, miners: Miners) -> Number:
-    """Run until the end or until Python must grow an array; return the reason."""
+    """Handle events until all blocks are mined and relayed (FINISHED), or return what `Model.run` must do first."""
     while True:
         reason = room_needed(net, miners)
         if reason != FINISHED:  # here FINISHED only means that all arrays have room
@@ -226,7 +228,7 @@ def mine(net: RelayArrays, miners: Miners) -> Number:
             return FINISHED
         elif kind == SEARCH_ENDS:
             if miners.meta[NEXT_SLOT] == 0:
-                return SLOT_NEEDED
+                return SLOT_NEEDED  # the event was only peeked at, so the next call finds it again
             _create_block(net, miners)
         else:  # a timer is due
             node = take_timer(miners, timer)
@@ -239,7 +241,7 @@ class Model:
 
     def __init__(self, wiring: RelayNetwork, means: list[int], blocks: int) -> None:
         """Set up a run; `means` are the nodes' mean search times from `hash_rates.packed_search`."""
-        self.rows = RelayStorage(wiring, wiring.lookahead)
+        self.rows = RelayStorage(wiring, wiring.lookahead)  # owns `net`; `lookahead` is the least message delay
         self._miners = make_miners(wiring.seed, means, blocks)
         self._fired = FiredDigest()
 
@@ -254,8 +256,10 @@ class Model:
                 waiting = self._miners.waiting
                 self._miners = self._miners._replace(waiting=grown(waiting, 2 * len(waiting)))
             else:
+                # Grow a heap, hash a full trace, or free the row of a block that all nodes have.
                 self._miners = make_room(reason, storage, self._miners, self._fired)
                 if on_progress is not None:
+                    # HELD_BY counts the nodes that have a block; sum it over all slots in use but genesis.
                     on_progress(int(storage.net.slots[1 : storage.net.meta[SLOT_COUNT], HELD_BY].sum()))
         self._fired.flush_trace(self._miners)
 
@@ -274,7 +278,7 @@ class Model:
         return slots
 
     def arrivals(self, slot: int) -> list[int]:
-        """Return when each node had the block."""
+        """Return when each node had the block (-1: never)."""
         times: list[int] = self.rows.arrivals(slot).tolist()
         return times
 

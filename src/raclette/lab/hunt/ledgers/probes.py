@@ -1,9 +1,12 @@
 """Probes for missing limits: input that is cheap to send, but costly or fatal for a node.
 
-Each *probe* gives a ledger (the application that executes transactions) one class of input with a size: deep values,
-odd arguments, tiny outputs, many elections, look-alike choices, or a full *roll* (validator registry). The randomised
-tests of ledgers run a few for each seed. A probe needs no model: it fails if it raises `Unbounded`, or if the ledger
-raises anything but a refusal.
+Each *probe* creates a ledger (the application that executes transactions) and gives it one class of hostile input. It
+fails if it raises `Unbounded`, or if the ledger raises anything but a refusal, which would stop a node. The probes
+"deep" and "odd" look only for such an exception, and so ignore whether their transaction succeeds.
+
+The randomised tests of ledgers call `draw_probes` and `run_probe`; a new probe belongs in `PROBES` and `draw_probes`.
+Test account n has the key `sample_key(n)` and the address `address(n)`, which genesis writes as `text_of(n)`. The
+*roll* is the validator registry, which an account enters by a transaction to the address `ROLL`.
 """
 
 from collections.abc import Callable, Mapping
@@ -48,7 +51,7 @@ class Unbounded(Exception):
 
 @dataclass(frozen=True)
 class Probe:
-    """One probe: `name` is a key of `PROBES`, whose function interprets `size`."""
+    """One probe: `name` is a key of `PROBES`, whose function takes `size` as an amount or to select a variant."""
 
     name: str = "deep"
     size: int = 0
@@ -59,7 +62,7 @@ class Probe:
 
 
 def _succeeds(ledger: Ledger, raw: bytes, state: DictState) -> bool:
-    """Admit, propose and verify a transaction; return whether a block contains it as successful."""
+    """Admit, propose and verify a transaction; return whether a block has it as successful. `state` is unchanged."""
     context = BlockContext(number=1, timestamp=1, beneficiary=bytes(20), base_fee=0, gas_limit=GAS_LIMIT_DEFAULT)
     try:
         transaction = ledger.decode(raw)
@@ -90,17 +93,20 @@ def _walk(entry: Entry, past: Past) -> bool:
     def fourth_frame(level: int) -> int:
         return first_frame(level - 1)
 
-    return first_frame(entry.data.count(b"[")) == 0
+    return first_frame(entry.data.count(b"[")) == 0  # True, unless the stack overflows
 
 
 def _probe_deep_nesting(size: int) -> None:
-    """Submit `size` nested lists to a rule that walks them."""
+    """Submit `size` nested lists to a recursive rule. No RecursionError may escape from the ledger."""
     ledger = Data(CHAIN_ID, parameters={"rule": "walk"}, rule=_walk)
     _succeeds(ledger, sign_entry(sample_key(0), chain_id=CHAIN_ID, data=b"[" * size + b"]" * size), DictState({}))
 
 
 class _Own(OwnLedger):
-    """A custom ledger whose actions do not validate their arguments. `book` is its state, and `who` the sender."""
+    """A custom ledger whose actions do not validate their arguments. No exception of theirs may escape from it.
+
+    `OwnLedger` executes the action `["date", value]` by calling `do_date`. `book` is the state, and `who` the sender.
+    """
 
     name = "own"
 
@@ -138,12 +144,13 @@ def _probe_dust(size: int) -> None:
     # Three blocks pay the owner one output, then `size` outputs, and then one again.
     for number, count in enumerate((1, size, 1), 1):
         raw, fee = b"", 0
-        # Raise the fee until the hash begins with a zero byte, so that all outputs share a hash prefix.
+        # Vary the fee until the hash begins with a zero byte. This is the worst case without `indexBySize`: an owner's
+        # outputs with the same first byte then share one record, which each payment rewrites.
         while not raw or keccak256(raw)[0]:
             fee += 1
             change = Output(payer_coin.output.amount - count - fee, lock_to(payer.address))
             raw = sign_spend(CHAIN_ID, [payer_coin], [Output(1, lock_to(owner))] * count + [change], keys=[[payer]])
-        payer_coin, before = Coin(keccak256(raw), count, change), dict(state.entries)
+        payer_coin, before = Coin(keccak256(raw), count, change), dict(state.entries)  # the change has index `count`
         context = BlockContext(number, timestamp=number, beneficiary=bytes(20), base_fee=0, gas_limit=GAS_LIMIT_DEFAULT)
         ledger.execute(context, [ledger.decode(raw)], state, strict=True)
         bytes_written.append(sum(len(value) for key, value in state.entries.items() if before.get(key) != value))
@@ -155,12 +162,13 @@ def _probe_dust(size: int) -> None:
 
 
 def _probe_closed_elections(size: int) -> None:
-    """Open an election after `size` elections of another organiser have closed."""
+    """Check that an election can be opened after `size` others have closed (at time 1, which `_succeeds` uses)."""
     closed_elections = [
         {"id": f"e{number}", "question": "?", "choices": ["a", "b"], "voters": [], "closes": 1, "organiser": text_of(0)}
         for number in range(size)
     ]
-    # Under version 1 of the `rules`, closed elections would count towards the limit.
+    # Under version 1 of the `rules`, closed elections would count towards `ELECTIONS_MAX`. With `keepFailed`, a block
+    # includes a failed action, with a receipt that says so.
     ledger = Poll(CHAIN_ID, parameters={"elections": closed_elections, "keepFailed": True, "rules": 2})
     state = DictState(ledger.genesis({text_of(account): {"balance": 1} for account in (0, 1)}))
     election = Election(b"new", b"?", (b"a", b"b"), opens=0, closes=9, reveals=0, organiser=address(1))
@@ -171,10 +179,11 @@ def _probe_closed_elections(size: int) -> None:
 
 def _probe_full_registry(size: int) -> None:
     """Check that the stake `size` can enter a roll that is full of stakes of 1 if and only if it is greater."""
+    # A genesis account with a "node" is on the roll, and its balance is its stake.
     alloc: dict[str, Any] = {
         f"0x{number:040x}": {"balance": 1, "node": f"0x{number:064x}"} for number in range(1, MEMBERS_MAX + 1)
     }
-    ledger = Bank(CHAIN_ID, parameters={"rollByStake": True})
+    ledger = Bank(CHAIN_ID, parameters={"rollByStake": True})  # a larger stake displaces the smallest
     state = DictState(ledger.genesis(alloc | {text_of(0): {"balance": size}}))
     data = entry_data(0, address(0), CHAIN_ID)  # account 0 registers test node 0
     raw = sign_transaction(sample_key(0), chain_id=CHAIN_ID, nonce=0, to=ROLL, data=data, gas=100_000)
@@ -182,7 +191,7 @@ def _probe_full_registry(size: int) -> None:
         raise Unbounded(f"the stake {size} {'displaces' if enters else 'is locked out by'} a full roll of stakes of 1")
 
 
-# Changes that leave a word looking the same.
+# Changes that leave a text looking the same: spaces, invisible characters, a split accent, Cyrillic o and Greek Alpha.
 _LOOK_ALIKE_EDITS: tuple[Callable[[str], str], ...] = (
     lambda text: text + " ",
     lambda text: "\u00a0" + text,
@@ -201,10 +210,11 @@ def _probe_look_alikes(size: int) -> None:
     first, second = (
         _LOOK_ALIKE_EDITS[number % len(_LOOK_ALIKE_EDITS)](choice) for number in (size, size // len(_LOOK_ALIKE_EDITS))
     )
-    # Version 2 of the `rules` is the first that refuses look-alike choices.
+    # Version 2 of the `rules` is the first that refuses look-alike choices. `everyScript` turns off the test
+    # `str.isprintable`, which would refuse some of them for another reason.
     ledger = Poll(CHAIN_ID, parameters={"keepFailed": True, "everyScript": True, "rules": 2})
     state = DictState(ledger.genesis({text_of(0): {"balance": 1}}))
-    choices = tuple(text.encode() for text in (first, choice if second == first else second))
+    choices = tuple(text.encode() for text in (first, choice if second == first else second))  # never equal bytes
     raw = sign_election(
         sample_key(0),
         chain_id=CHAIN_ID,
@@ -231,7 +241,7 @@ def draw_probes(random: Random, turn: int) -> tuple[Probe, ...]:
     cheap = (deep, *(Probe(name, random.below(1 << 16)) for name in ("odd", "odd", "alike")))
     dust, roll = Probe("dust", random.between(1, 100)), Probe("roll", random.choice((1, 2, BALANCE)))
     few, all_allowed = Probe("elections", random.between(1, 3)), Probe("elections", ELECTIONS_MAX)
-    costly = (roll, dust, few, roll, dust, few, dust, all_allowed)
+    costly = (roll, dust, few, roll, dust, few, dust, all_allowed)  # repeats set how often each one runs
     return (*cheap, costly[turn % len(costly)])
 
 

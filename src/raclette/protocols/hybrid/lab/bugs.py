@@ -1,14 +1,16 @@
 """Planted bugs (*mutants*) of `hybrid`, which show whether the simulator's checkers notice a broken rule.
 
-Each `Swap(owner, name, value)` monkey-patches one name, and one of the checkers in `invariants` must then fire.
-`source` says where the bug or its rule is described. HYB-n are rules of spec/hybrid.md, whose terms are:
+The functions below are faulty replacements; one that takes `self` becomes a method of that class. `MUTANTS` says what
+each replaces: `Swap(owner, name, value)` monkey-patches a class or module, and one of the checkers in `invariants` must
+then fire. `source` says where the bug or its rule is described. HYB-n are rules of spec/hybrid.md. In that protocol:
 
 - The proof-of-work *snail chain* gives the *seats* (votes) of a committee to recent miners of blocks or of *fruits*
   (easier proofs of work). A snail block is *stable* when it is too deep to be replaced.
 - The committee orders the *log* of transactions for one *day*. Its members sign an *entry* for each log block, and the
   signatures of a third of the seats are a *proof*, which snail blocks *record*.
-- A day that fails to hand over is *cut* (its members stop signing), and `patience` snail blocks later *closed by force*
-  at its highest recorded entry.
+- Once the snail block that elects the next committee is stable, the day *hands over*: its last log block names it.
+- A day that has not done so `patience` snail blocks later is *cut* (its members stop signing). After `patience` more,
+  it is *closed by force* at its highest recorded entry.
 """
 
 from collections import deque
@@ -85,6 +87,7 @@ def _never_cut(self: Log, day: Day) -> bool:
 def _cut_until_next_election(self: Log, day: Day) -> bool:
     """Treat a day as cut only until the day after next is elected (breaks HYB-15)."""
     schedule = self.snail.schedule()
+    # `schedule.day` is the newest elected day, and `schedule.number` the snail chain's height.
     return day.number + 1 == schedule.day.number and schedule.number >= self._rules.cut_height(schedule.day)
 
 
@@ -99,7 +102,7 @@ def _default_patience(cls: type[Parameters], chosen: Mapping[str, Any]) -> dict[
 
 
 def _closed_early(self: Rules, day: Day) -> int:
-    """Close a day by force after half of the grace period (breaks HYB-14)."""
+    """Close the day before `day` by force only half of `patience` after its cut (breaks HYB-14)."""
     return self.cut_height(day) + self.patience // 2
 
 
@@ -123,14 +126,15 @@ class _ScoredGrowthCheck(GrowthCheck):
     """Faulty `GrowthCheck`, the test of whether a restarted node has seen a newly mined block and so may sign (HYB-18).
 
     It keeps a score, and permits signing while that is positive. A new block (`_new_block_hash`) adds 1 when it joins
-    the head's branch. A future-dated header off that branch subtracts 1, unless it is among the last `EARLY_KEPT` of
-    them. So a peer that replays more such headers than that in a cycle holds the score at 0.
+    the head's branch. A future-dated header whose parent is off that branch subtracts 1, unless it is among the last
+    `EARLY_KEPT` of them. So a peer that replays more such headers than that in a cycle holds the score at 0.
+    `note` gets each own or gossiped block, with the clock in ns; `is_proved` answers whether the node may sign.
     """
 
     def __init__(self, on_branch: Lookup, parameters: Parameters, *, is_new: bool) -> None:
-        super().__init__(on_branch, parameters, is_new=False)
+        super().__init__(on_branch, parameters, is_new=False)  # sets `_on_branch` and `_new_block_hash`
         self._parameters = parameters
-        self._score = parameters.patience if is_new else 0
+        self._score = parameters.patience if is_new else 0  # a node that never ran starts at the maximum
         self._early: deque[bytes] = deque(maxlen=EARLY_KEPT)
 
     def note(self, header: Header, clock: int) -> None:
@@ -149,6 +153,7 @@ class _ScoredGrowthCheck(GrowthCheck):
 
 def _ignore_future_dated(self: GrowthCheck, header: Header, clock: int) -> None:
     """Ignore future-dated blocks, although the whole chain may be ahead of the clock (breaks HYB-18)."""
+    # The original bounds only a block's age; this applies the same bound to the future.
     if header.timestamp <= clock // SECOND + self._age_max_s:
         _note(self, header, clock)
 
@@ -181,6 +186,7 @@ def _count_members(self: Day, nodes: Iterable[bytes]) -> int:
 
 def _in_any_order(signers: Iterable[Any]) -> Iterable[tuple[Any, Any]]:
     """Pair each signer with an id above all real ones, so that the test of ascending order passes (breaks HYB-23)."""
+    # A proof's check refuses repeated signers by comparing neighbouring (id, signature) items, which `pairwise` yields.
     return ((first, (b"\xff" * 33, b"")) for first, _ in pairwise(signers))
 
 
@@ -195,7 +201,7 @@ def _all_ancestors(parent: Header, freshness: int, lookup: Lookup) -> dict[bytes
 
 
 def _same_work(self: SnailChain, fruit: Fruit) -> int:
-    """Give all fruits the same chance of a seat (breaks HYB-44)."""
+    """Give all fruits the same chance of a seat, whatever their difficulty (breaks HYB-44)."""
     return 1
 
 
@@ -216,7 +222,7 @@ def _forget_long(self: Branches, peer: bytes, block: Block, branch: Branch) -> B
 
 
 MUTANTS: tuple[Mutant, ...] = (
-    # Each begins with the bug's id, its protocol and its title.
+    # Each begins with the bug's id (a label that is unique within the protocol), its protocol and its title.
     mutant(
         "S1",
         "hybrid",
@@ -234,7 +240,7 @@ MUTANTS: tuple[Mutant, ...] = (
         swaps=(
             Swap(DayFrame, "stable_successor", _due_at_once),
             Swap(days, "check_handover", _any_handover),
-            Swap(log, "check_handover", _any_handover),
+            Swap(log, "check_handover", _any_handover),  # each module has its own binding of the name
         ),
     ),
     mutant(
@@ -368,7 +374,7 @@ MUTANTS: tuple[Mutant, ...] = (
         invariants=("freshness",),
         swaps=(
             Swap(fruits, "is_fresh", _ever_fresh),
-            Swap(fruit_rules, "ancestors", _all_ancestors),
+            Swap(fruit_rules, "ancestors", _all_ancestors),  # else an old block would not be found
         ),
     ),
     mutant(

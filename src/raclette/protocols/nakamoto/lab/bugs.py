@@ -4,8 +4,12 @@ A *mutant* is the real code with one bug, which shows whether the simulator's ch
 `Swap(owner, name, value)` monkey-patches one function, and one of the checkers in `invariants` must then fire. `source`
 says where the bug or its rule is described. NAK-n are rules of spec/nakamoto.md.
 
-`Asert` and `Ema` are difficulty rules. `Pace` permits finality only while a branch gains work per second (its *pace*)
-about as fast as the final blocks did (the *usual* pace).
+A function below that takes `self` replaces a method of that class, and so keeps parameters that it does not use:
+
+- `BlockTree` chooses the head: by most work (`Entry.total`), or with `_ghost` by the heaviest subtree (GHOST).
+- `Asert` and `Ema` are difficulty rules. A *solve time* is the time between two blocks; `lookup` finds a hash's header.
+- `Pace` keeps an isolated minority from finalising its own branch. It permits finality only while a branch gains work
+  per second (its *pace*) about as fast as the latest final blocks did (the *usual* pace).
 """
 
 from collections.abc import Sequence
@@ -26,7 +30,8 @@ from raclette.protocols.nakamoto.seal import difficulty_of
 
 # Blocks of a retarget window; Bitcoin's 2016 would exceed a run.
 WINDOW = 8
-FINALITY_CHECKERS = ("rules", "agreement", "liveness")  # the checkers that may notice premature finality
+# The checkers that may notice premature finality. "rules" stands for the tests in `boundary_values`.
+FINALITY_CHECKERS = ("rules", "agreement", "liveness")
 
 # The original functions, saved before they are patched.
 _heaviest_subtree = BlockTree._heaviest_subtree
@@ -52,7 +57,8 @@ def _last_seen_wins_tie(self: BlockTree, entry: Entry) -> Entry:
 class _WindowRetarget:
     """Bitcoin's retarget with its off-by-one error: the time between two windows is never counted (breaks NAK-13).
 
-    It remembers every parent that it is asked about, to find the first block of a window.
+    A miner can thus lower the difficulty again and again by dating each window's last block late (the *time warp*).
+    `seen` has every parent that `after` was asked about, by hash, to find the first block of a window.
     """
 
     def __init__(self) -> None:
@@ -63,18 +69,18 @@ class _WindowRetarget:
         self.seen[parent.hash] = parent
         if parent.number == 0:
             return difficulty_of(rule._anchor_target)
-        if (parent.number + 1) % WINDOW:
+        if (parent.number + 1) % WINDOW:  # the child does not begin a window
             return parent.difficulty
         first = parent
         while first.number > parent.number - (WINDOW - 1) and first.parent_hash in self.seen:
             first = self.seen[first.parent_hash]
-        planned = WINDOW * rule._interval
+        planned = WINDOW * rule._interval  # seconds; but `first` is only WINDOW - 1 intervals before `parent`
         # As in Bitcoin, the difficulty changes by a factor of at most 4.
         elapsed = min(max(parent.timestamp - first.timestamp, planned // 4, 1), 4 * planned)
         return max(parent.difficulty * planned // elapsed, difficulty_of(rule._easiest_target), 1)
 
 
-RETARGET = _WindowRetarget()
+RETARGET = _WindowRetarget()  # shared by all simulated nodes
 
 
 def _after_window(self: Asert, parent: Header, lookup: Lookup) -> int:
@@ -92,7 +98,7 @@ def _clamped_solve_time(self: Ema, parent: Header, grandparent: Header, lookup: 
 
 
 def _no_median(header: Header, lookup: Lookup) -> int:
-    """Return a median time that every timestamp exceeds (breaks NAK-16)."""
+    """Disable the rule that a block's timestamp must exceed the median of recent ones (breaks NAK-16)."""
     return -1
 
 
@@ -108,12 +114,12 @@ def _forget_returned(
 
 
 def _any_pace(self: Pace, final: int, wanted: int, head: Header, work: int, now: int) -> int:
-    """Permit finality up to the height `wanted` at any pace (breaks NAK-35 and NAK-36)."""
+    """Let the final height rise from `final` to `wanted` at any pace (breaks NAK-35 and NAK-36)."""
     return wanted
 
 
 def _pace_until_head_time(self: Pace, final: int, wanted: int, head: Header, work: int, now: int) -> int:
-    """Measure the pace until the head's timestamp instead of the local clock (breaks NAK-35 and NAK-36)."""
+    """Measure the pace until the head's timestamp instead of the local clock `now` (breaks NAK-35 and NAK-36)."""
     return _highest_allowed(self, final, wanted, head, work, head.timestamp)
 
 
@@ -122,9 +128,11 @@ def _usual_pace_with_pauses(self: Pace) -> Fraction:
     return Fraction(sum(work for _, work in self._steps), max(sum(step for step, _ in self._steps), 1))
 
 
-# Bugs that are planted in shared code are also tested on this protocol, if they need any chain or a mined one.
+# `lab.mutants.registry` reads `HOSTS` and `MUTANTS`. Bugs in shared code, such as the node's, need a protocol to run
+# under; `HOSTS` offers this one to those that need any chain, and to those that need a mined one.
 HOSTS = (ON_ANY_CHAIN, ON_WORK)
 MUTANTS: tuple[Mutant, ...] = (
+    # Each begins with the bug's id (a label that is unique within the protocol), its protocol and its title.
     mutant(
         "N1",
         "nakamoto",
