@@ -1,15 +1,17 @@
 """Optional CPU model of a node: the cost of each event and the order in which waiting events are handled.
 
-A simulated `Host` with this model queues all its events here. A *frame* is an encoded message from a peer, and its
-*lane* is its priority class. The node's *gate* decodes and verifies (*opens*) it. A frame takes two steps, each with
-its cost: opening, and delivery to the node.
+An overloaded node can miss a deadline while the answer waits in its own queue. To show that, a `Host` (the simulated
+machine of a node) queues its events here. Each step takes effect at once, then keeps the CPU busy for its cost.
 
-Costs are constants measured on one core of a real node (bytes and signatures checked, blocks and transactions executed,
-bytes sent), times the node's slowness; measuring real time would make runs differ between machines. A full gate does
-not slow the sender. Without this model, every event takes the same time, by default none.
+- A *local event* (due timer, link change, client request) is one step.
+- A *frame*, an encoded message from a peer, takes two. The node's *gate* decodes and verifies (*opens*) it, which gives
+  a `Parcel`, or a `PeerFault` if it is invalid. The next step delivers that to the node.
 
-As on the live host (`live.frame_checks`), local events (due timers, links, clients) alternate with one frame, nearly
-always of the lowest non-empty lane. A deadline can therefore pass while the answer waits at the gate.
+As on a real node (`live.frame_checks`), all waiting local events alternate with one frame. Frames queue by *lane*, in
+order of priority: consensus, blocks, transactions. The queues are unbounded, and never slow the sender.
+
+Costs are constants measured on one core of a real node, times the node's slowness; measuring real time would make runs
+differ between machines. Without this model, every event takes just `world.cpu_per_event`, by default 0.
 """
 
 from collections import defaultdict, deque
@@ -33,15 +35,15 @@ if TYPE_CHECKING:
 # Nanoseconds of one core of a rented server. Opening an answer of 512 certified headers (430 KB, three signatures each)
 # takes 250 ms, and 50 ms when the signatures are known; serving it takes 70 ms; a block of ten transfers takes 6 ms in
 # all, votes included. Recovering a sender: `raclette lab bench verify`.
-EVENT_NS = 50_000
+EVENT_NS = 50_000  # for each local event and each opened frame
 OPEN_BYTE_NS = 110
 SIGNATURE_NS = 130_000
-SENDER_NS = 75_000
+SENDER_NS = 75_000  # to recover a transaction's sender from its signature
 SEND_BYTE_NS = 150
 BLOCK_NS = 2_000_000
 TRANSACTION_NS = 200_000
-# Divisor of the last two costs for a syncing node, which neither proposes, keeps nor announces blocks before they are
-# final (then a block of one transfer takes 0.6 ms, one of ten 1.3 ms).
+# Divides `BLOCK_NS` and `TRANSACTION_NS` for a syncing node, which skips the work on blocks that are not yet final:
+# proposing, keeping, announcing. A block of one transfer then takes 0.6 ms, one of ten 1.3 ms.
 CATCHING_UP_SPEEDUP = 2
 # Bytes per signature in a certificate: 64, and the signer's index in the committee.
 SIGNATURE_BYTES = 66
@@ -52,7 +54,7 @@ KNOWN_MAX = 32_768
 class Processor:
     """CPU of `host`. Costs are multiplied by the largest of its slowness `times` and the factors `imposed` by faults.
 
-    With a factor of 0, work takes no time.
+    The host lists a factor in `imposed` while its fault lasts. If the largest is 0, only `cpu_per_event` is charged.
     """
 
     __slots__ = (
@@ -79,23 +81,23 @@ class Processor:
         self.forget()
 
     def forget(self) -> None:
-        """Drop all queued work after a crash. The caller cancels the event from `take_wake`."""
+        """Reset the queues and the cache. After a crash, first call `take_wake`, or its ticket is lost."""
         self._local_events: deque[QueuedEvent] = deque()
         self._frames: tuple[deque[Frame], ...] = tuple(deque() for _ in Lane)
-        self._frames_per_sender: defaultdict[int, int] = defaultdict(int)
-        # For each frame, the order in which the lanes are tried.
+        self._frames_per_sender: defaultdict[int, int] = defaultdict(int)  # unopened frames, by node number
+        # For each frame, the order in which the lanes are tried. Each lesser lane is first once in eight turns.
         self._lane_orders = cycle(TURNS)
         # The frame that is opened and not yet delivered, with the gate's result.
         self._opened: tuple[Frame, Parcel | PeerFault] | None = None
         # How many local events still go before the next frame.
         self._local_events_ahead = 0
         self._free_at = 0  # the virtual time until which the CPU is busy
-        self._stopped = False
-        self._verified: set[Hashable] = set()
-        self._wake: Ticket | None = None
+        self._stopped = False  # True from `stop_until` to the next step
+        self._verified: set[Hashable] = set()  # cache keys from `_verification_costs`
+        self._wake: Ticket | None = None  # the simulator's handle of the scheduled `_wake_up`, if any
 
     def take_wake(self) -> Ticket | None:
-        """Remove and return the ticket of the scheduled wake-up."""
+        """Remove and return the ticket of the scheduled wake-up, for the caller to cancel."""
         wake, self._wake = self._wake, None
         return wake
 
@@ -197,7 +199,7 @@ class Processor:
 
     def _transaction_count(self, effect: NewHead) -> int:
         node = self._host.node
-        if not isinstance(node, Node):
+        if not isinstance(node, Node):  # only a full `Node` has a chain to read
             return 0
         blocks = (node.chain.block(header.hash) for header in effect.added)
         return sum(len(block.transactions) for block in blocks if block is not None)
@@ -221,7 +223,7 @@ def _verification_costs(content: object) -> Iterator[tuple[Hashable, int]]:
     match content:
         case ConsensusMessage(message=message):
             yield from _signature_costs(message)
-        case Headers(items=items):
+        case Headers(items=items):  # `proof` is the header's certificate, and may be empty
             yield from ((header.hash, len(proof) // SIGNATURE_BYTES * SIGNATURE_NS) for header, proof in items if proof)
         case Transactions(transactions=transactions):
             yield from ((transaction.raw, SENDER_NS) for transaction in transactions)
@@ -232,4 +234,4 @@ def _verification_costs(content: object) -> Iterator[tuple[Hashable, int]]:
 
 
 def _signature_costs(message: Message) -> Iterator[tuple[Hashable, int]]:
-    return ((claim, SIGNATURE_NS) for claim in message.claims())
+    return ((claim, SIGNATURE_NS) for claim in message.claims())  # a claim is one signature to verify

@@ -1,10 +1,11 @@
 """Comparison of a chain that went through reorganisations with a reference chain at the same head.
 
-`tested` is the chain under test; `reference` received only the blocks of the head's branch. Both must answer all
-queries alike. After the head is finalised, their databases must be equal row by row.
+Switching to another branch must leave no effect of the old one. If `tested` adopted block A1 and then switched to
+B1, B2, it must answer all queries like a `reference` that only ever saw B1, B2. Once finality has discarded A1, even
+their databases must be equal row by row. The ledgers' conformance scenarios (`branches`) check this with `compare`.
 
-The ledgers' conformance tests end each reorganisation scenario (`branches`) with `compare`. A *mention* is a row of the
-address index, which maps an address to the transactions that involve it. The *roll* is the validator registry.
+In error messages, the *roll* is the validator registry, and a *mention* is a row of the address index, which maps an
+address to the transactions that involve it.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -41,7 +42,7 @@ class Mismatch(InvariantBroken):
 
 
 class Subject(Protocol):
-    """A chain with its store and mempool."""
+    """A chain with its store, mempool and ledger (the application that executes transactions)."""
 
     store: MemoryStore
     chain: Chain
@@ -69,7 +70,7 @@ class Subject(Protocol):
         """Store a certificate with a block."""
 
 
-MakeSubject: TypeAlias = Callable[[MemoryStore], Subject]
+MakeSubject: TypeAlias = Callable[[MemoryStore], Subject]  # opens the store's chain; at genesis if it is empty
 
 
 class Plan(NamedTuple):
@@ -95,7 +96,7 @@ class ReferenceChain:
     """The reference chain: replays the head's branch of `tested`, saves each state, and restarts to clear caches."""
 
     def __init__(self, make: MakeSubject, tested: Subject, certificates: Mapping[bytes, bytes]) -> None:
-        """Replay the branch. `certificates` are those of the finalised blocks, in order."""
+        """Replay the branch. `certificates` maps the finalised blocks' hashes to their proofs of finality, in order."""
         subject = make(MemoryStore())
         # The whole state after each block, by height.
         self.states = {subject.chain.head.number: dict(subject.chain.entries())}
@@ -131,7 +132,7 @@ def branch_of(chain: Chain) -> list[Block]:
 def compare(
     tested: Subject, reference: ReferenceChain, transactions: Sequence[Transaction], blocks: Iterable[bytes] = ()
 ) -> None:
-    """Run all comparisons, which modifies both chains. Raises Mismatch.
+    """Run all comparisons. Their order matters, since the last two change the pools and the head. Raises Mismatch.
 
     `transactions` are looked up and submitted on both chains; `blocks` are the hashes of all blocks ever made.
     """
@@ -191,8 +192,9 @@ def compare_states(tested: Chain, reference: ReferenceChain) -> None:
     """Compare the head's state and proofs, the retained older states, and the validator registry."""
     head, reference_chain = tested.head.hash, reference.subject.chain
     _require_equal("state", "the entries of the state", dict(tested.entries()), reference.states[tested.head.number])
+    # Every key that the branch ever had, so that a deleted key is checked to be absent.
     keys = sorted({key for state in reference.states.values() for key in state})
-    first = max(tested.oldest_state, reference_chain.oldest_state)
+    first = max(tested.oldest_state, reference_chain.oldest_state)  # the lowest height whose state both keep
     numbers = range(first, tested.head.number + 1)
     for number in numbers[:: max(1, len(numbers) // OLD_STATES)]:
         header = reference_chain.canonical(number)
@@ -263,7 +265,8 @@ def submit_for_outcome(subject: Subject, transaction: Transaction) -> str:
 def _copy_pool(tested: Subject, reference: Subject) -> None:
     """Copy the tested pool's transactions to the reference pool.
 
-    The tested pool may hold some that depend on funds which a reorganisation removed, but none that are already spent.
+    A reorganisation may leave pooled transactions without funds. That is allowed, and the tested pool is adjusted to
+    match. But raise Mismatch if a refused one is in the chain already, or competes with one that is.
     """
     state = reference.chain.state(reference.chain.head.hash)
     spent = set(_spent_resources(reference.chain))
@@ -271,7 +274,7 @@ def _copy_pool(tested: Subject, reference: Subject) -> None:
         transaction = tested.pool.get(tx_hash)
         if transaction is None:
             raise Mismatch("pool", f"{_brief(tx_hash)} is listed, and not there")
-        # `add` may accept a transaction that depends on pooled ones, while `admit` judges it by the state alone.
+        # `add` may accept a transaction that depends on pooled ones, while `admit` only checks it against the state.
         try:
             reference.pool.add(transaction, state, relayed=True)
             reference.pool.admit(transaction, state)
@@ -293,14 +296,14 @@ def _reset_sender_order(*subjects: Subject) -> None:
     for subject in subjects:
         for transaction in waiting:
             subject.pool.discard(transaction.hash)
-        # The last argument is the time of arrival.
+        # `returned` adds them as it would those of a reverted block, ignoring refusals. 0 is the time of arrival.
         subject.pool.returned(waiting, subject.chain.state(subject.chain.head.hash), 0)
 
 
 def _consumed_resources(transaction: Transaction) -> Iterator[Any]:
     """Yield the resources that only one transaction per branch can consume."""
     yield transaction.hash
-    yield from transaction.conflicts
+    yield from transaction.conflicts  # such as the coins that it spends
     if transaction.nonce is not None:
         yield transaction.sender, transaction.nonce
 
@@ -314,6 +317,7 @@ def _spent_resources(chain: Chain) -> Iterator[Any]:
 def _require_equal_pools(tested: Subject, reference: Subject, when: str, *, by_sender: bool = False) -> None:
     """Compare contents, proposal order, counts and next nonces. `by_sender` ignores the order between senders."""
     pools = tested.pool, reference.pool
+    # A pooled transaction is `pending` unless it waits for a missing nonce or unconfirmed inputs ("queued").
     waiting = [[(transaction.hash, pending) for transaction, pending in pool.waiting()] for pool in pools]
     _require_equal("pool", f"what waits, {when}", *waiting)
     # The sort is stable, so the constant key keeps the order in which the pool would propose them.
@@ -333,7 +337,7 @@ def _require_equal_pools(tested: Subject, reference: Subject, when: str, *, by_s
 
 
 def compare_databases(tested: Subject, reference: Subject) -> None:
-    """Finalise a new block on both chains and compare their databases row by row."""
+    """Finalise a new block on both chains, which discards all other branches; then compare the rows of `_TABLES`."""
     rows = []
     head = reference.chain.head
     last = reference.chain.build(head, Plan(head.timestamp + 1, extra_data=b"last"))
@@ -369,7 +373,7 @@ _UNCOMPARED_KEYS = (FORMAT_KEY, REACHED_KEY)
 
 
 def _rows(store: MemoryStore, table: Table) -> Iterable[tuple[bytes, Any]]:
-    """Yield the rows to compare, skipping expired history rows, which are deleted lazily."""
+    """Yield the rows, without the address index, `_UNCOMPARED_KEYS` and expired history (deleted lazily)."""
     # The lowest height for which the chain still keeps old state values.
     oldest = int.from_bytes((store.get(Table.META, HISTORY_KEY) or b"")[:NUMBER_BYTES])
     for key, value in store.scan(table):

@@ -1,11 +1,14 @@
 """SVG of the latency-throughput curves that `choice.py` measures, for light and dark pages.
 
-Each *place* (a simulated network) has a panel with a `Curve` for each protocol. A curve's points are its `loads`, each
-a `speed` in transactions per second with a latency. The first is the idle network, whose latency is `curve.latency_ms`;
-`curve.peak_rate` is the highest speed. Much slower protocols go into a strip above the axes. The last panel shows the
-*troubles*: the longest waits with a faulty leader.
+The picture helps to choose a consensus protocol. It has two kinds of panel, laid out two in a row:
 
-`series` maps each protocol to one of eight colours. `say` formats a number with its unit.
+- One for each `Place` (a simulated network), with a `Curve` for each protocol. Its points are `curve.loads`, each with
+  a `speed` in transactions per second (x) and a latency (y). The first is the idle network: `curve.latency_ms`. A much
+  slower protocol would flatten the other curves, so it only gets a bar up to its `peak_rate`, in a *strip* on top.
+- A last one with a row for each `Trouble`: a protocol's longest waits for finality under a faulty leader.
+
+Coordinates are pixels from a panel's top left corner. Small offsets are spacing: `y + 4` centres a text on y.
+`series` maps each protocol to its colour's number, 0 to 7, in all panels. `say` formats a number with its unit.
 """
 
 import re
@@ -27,9 +30,9 @@ PANEL_WIDTH = (WIDTH - GAP) // 2
 _LEFT, _RIGHT, _TOP, _BOTTOM = 52, 74, 46, 40
 # Height of a row in the strip, and the minimum distance between two names.
 _ROW_HEIGHT = 15
-# Multiple of the lowest latency above which a curve goes into the strip.
+# A curve goes into the strip if its idle latency is more than this many times the panel's lowest.
 _SLOW_FACTOR = 5
-# Transactions a second at the left edge: an idle network.
+# Transactions a second at the left edge, which is labelled "idle": a logarithmic axis has no 0.
 _IDLE_RATE = 10
 # Matches (number, colour) of a series in `report.css`, which has eight for light pages and then eight for dark ones.
 _SERIES_COLOUR = re.compile(r"--s(\d): (#\w{6})")
@@ -60,11 +63,11 @@ class _Axes(NamedTuple):
 
 
 def draw(curves: Sequence[Curve], troubles: Sequence[Trouble]) -> str:
-    """Return the SVG."""
+    """Return the SVG. Curves without measurements are left out."""
     curves = [curve for curve in curves if curve.loads]
     names = list(dict.fromkeys([curve.protocol for curve in curves] + [trouble.protocol for trouble in troubles]))
     series = {name: number % 8 for number, name in enumerate(names)}
-    rate_max = 1.2 * max((curve.peak_rate for curve in curves), default=CPU_RATE_LIMIT)
+    rate_max = 1.2 * max((curve.peak_rate for curve in curves), default=CPU_RATE_LIMIT)  # all places' right edge
     panels = [
         _place_panel(place, [curve for curve in curves if curve.place == place], series, rate_max)
         for place in dict.fromkeys(curve.place for curve in curves)
@@ -99,6 +102,7 @@ def _style() -> str:
 
 
 def _colours(series: Sequence[tuple[str, str]], ink: tuple[str, str, str, str]) -> str:
+    """Return one theme's CSS, for pairs of (number, colour) and an entry of `_THEME_COLOURS`."""
     text, soft, grid, paper = ink
     return (
         f".choice text{{fill:{text};stroke:{paper}}}.choice .soft{{fill:{soft}}}.choice .paper{{fill:{paper}}}"
@@ -124,6 +128,7 @@ def _place_panel(place: Place, curves: Sequence[Curve], series: Mapping[str, int
     slow = [curve for curve in curves if curve.latency_ms > slow_above_ms]
     quick = [curve for curve in curves if curve.latency_ms <= slow_above_ms]
     latencies = [load.latency_ms for curve in quick for load in curve.loads]
+    # The factors leave room below and above the curves. The plot area begins under the strip, if there is one.
     axes = _Axes(rate_max, min(latencies) / 1.3, max(latencies) * 1.2, _TOP + _ROW_HEIGHT * len(slow) + 6 * bool(slow))
     parts = [_title(place.name, str(place)), *_grid(axes)]
     for row, curve in enumerate(slow):
@@ -145,7 +150,7 @@ def _error_bars(curve: Curve, axes: _Axes, colour: int) -> Iterator[str]:
         low, high = (axes.y(min(max(bound, axes.low), axes.high)) for bound in load.bounds)
         if low - high >= 1:  # at least a pixel long; y grows downwards
             x = axes.x(load.speed) if index else _LEFT
-            bar = f"M{x - 2:.1f} {low:.1f}h4m-2 0V{high:.1f}m-2 0h4"
+            bar = f"M{x - 2:.1f} {low:.1f}h4m-2 0V{high:.1f}m-2 0h4"  # a vertical line with a cap at each end
             yield f'<path class="to s{colour}" d="{bar}"/>'
 
 
@@ -174,7 +179,7 @@ def _ticks(low: float, high: float) -> list[float]:
 
 
 def _curve_labels(curves: Sequence[Curve], axes: _Axes, series: Mapping[str, int]) -> Iterator[str]:
-    """Label the ends of the lines without overlap."""
+    """Draw a dot at each curve's end, and a thin line from it to the name, which is moved to avoid overlap."""
     ends = sorted(
         (axes.y(curve.loads[-1].latency_ms), axes.x(curve.loads[-1].speed), curve.protocol) for curve in curves
     )
@@ -206,19 +211,19 @@ def _trouble_panel(troubles: Sequence[Trouble], series: Mapping[str, int]) -> st
     """Draw the longest waits as dots on a logarithmic axis: filled if the leader crashes, hollow if it equivocates."""
     times = [time for trouble in troubles for time in (trouble.died_ms, trouble.lied_ms, trouble.timeout_ms) if time]
     low, high = min(times, default=1) / 1.5, max(times, default=10) * 1.2
-    left, right, bottom = 74, PANEL_WIDTH - 130, PANEL_HEIGHT - _BOTTOM
+    left, right, bottom = 74, PANEL_WIDTH - 130, PANEL_HEIGHT - _BOTTOM  # leaves room for names (left) and waits
 
     def x(time: float) -> float:
         return left + log10(time / low) / log10(high / low) * (right - left)
 
-    place = troubles[0].place
+    place = troubles[0].place  # taken to be the same for all
     title = f"faulty leader among {place.nodes}, {place.delay_ms} ms, {place.mbit_s:,} Mbit/s"
     parts = [_title(title, "Longest wait: crash (dot), equivocation (ring); tick: timeout")]
     # Keep every second tick, unless there is only one per decade.
     for value in _ticks(low, high)[:: 2 if high < 200 * low else 1]:
         parts.append(f'<path class="grid" d="M{x(value):.1f} {_TOP}V{bottom}"/>')
         parts.append(_text(x(value), bottom + 16, say(value, "ms"), "soft middle"))
-    row_height = (bottom - _TOP) / max(8, len(troubles))
+    row_height = (bottom - _TOP) / max(8, len(troubles))  # a few rows are not stretched over the panel
     for row, trouble in enumerate(troubles):
         y, colour = _TOP + (row + 0.5) * row_height, series[trouble.protocol]
         parts.append(_text(left - 8, y + 4, trouble.protocol, "end"))

@@ -1,11 +1,15 @@
 """Experiment: stale rate and fork rate by block interval T and mean delay m (weighted by hash power).
 
-The stale rate is m / (T + m) with equal delays, and by convexity at most that otherwise. The fork rate is 1 - exp(-m/T)
-(Decker and Wattenhofer 2013). Both are compared with a simulated network of 2019, as are SimBlock's rates. The paper's
-own figures are checked too: T = 633.68 s, m = 11.37 s, 1.78 % expected and 1.69 % observed.
+While a new block spreads, a miner that lacks it may find a competing one. Two rates measure this, and both grow with
+the *load* m / T:
 
-A block is *stale* if it ends up outside the main chain. The *fork rate* is the share of blocks during whose propagation
-a competing block is found (a *conflict*). SimBlock is another simulator.
+- The *fork rate* is the share of blocks that get such a competitor (a *conflict*): 1 - exp(-m / T), by Decker and
+  Wattenhofer 2013. For Bitcoin in 2012 they expected 1.78 % and observed 1.69 %, which `_bitcoin_2012` checks.
+- The *stale rate* is the share that ends up outside the main chain: m / (T + m) with equal delays, else at most that.
+
+For each T, a simulated Internet of 2019 is compared with both formulas and with SimBlock, another simulator.
+`compare` makes a `Row` from a name, the parameters (`point`), a measured value and its 95 % interval. The row passes if
+the value is within `tolerance` of both `published` and `closed_form`; `grounds` explains that tolerance to readers.
 """
 
 from math import exp, sqrt
@@ -53,6 +57,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _rows_for_interval(settings: Settings, interval: float) -> list[Row]:
+    """Simulate one T in seconds; return rows for the two rates, and one against SimBlock if it has a figure."""
     nodes, blocks, seed = settings.whole("nodes"), settings.whole("blocks"), settings.seed
     # With `stop_and_wait`, an uplink waits until its previous block has arrived, as SimBlock's does.
     measured = measure_propagation(nodes, interval, blocks, point_seed(seed, interval), stop_and_wait=True)
@@ -63,6 +68,7 @@ def _rows_for_interval(settings: Settings, interval: float) -> list[Row]:
     reference = published("simblock-stale", point)  # None if SimBlock has no figure for these parameters
     if reference is not None:
         simblock_blocks = require_published("simblock-blocks", point).value
+        # Both rates are sampled, so their variances add. `SIGMAS` is 4, the standard errors that a row may be off.
         combined_error = sqrt(error**2 + reference.value * (1 - reference.value) / simblock_blocks)
         rows.append(
             compare(
@@ -82,7 +88,7 @@ def _rows_for_interval(settings: Settings, interval: float) -> list[Row]:
 
 def _stale_interval(measured: Propagation) -> tuple[float, float]:
     """Return the 95 % interval of the stale rate by batches, because the blocks of a lost branch are stale together."""
-    stale = set(measured.run.stale)
+    stale = set(measured.run.stale)  # serial numbers of blocks, from 1 in order of mining
     return interval_ends(batched_share([[block in stale for block in range(1, measured.run.blocks + 1)]]))
 
 
@@ -121,6 +127,7 @@ def _stale_row(point: dict[str, float], measured: Propagation, blocks: int, seed
 
 
 def _conflicts_row(point: dict[str, float], measured: Propagation, blocks: int, seed: int) -> Row:
+    """Compare the fork rate with the mean of 1 - exp(-m / T) over all blocks, each with its own mean delay m."""
     expected = measured.expected_conflicts / blocks
     return compare(
         "fork rate",
@@ -141,7 +148,8 @@ def _bitcoin_2012(settings: Settings) -> list[Row]:
     """Simulate the paper's T and m with equal delays; compare with its predicted and its observed fork rate."""
     blocks, point = settings.whole("model_blocks"), BITCOIN_2012
     load = point["delay_s"] / point["interval_s"]
-    forks = mine_tree(settings.seed, _STREAM, load, blocks, ghost=False).soon  # blocks within m of the previous one
+    # `soon` counts the blocks found within m of the previous one. The first has none, hence `blocks - 1` trials.
+    forks = mine_tree(settings.seed, _STREAM, load, blocks, ghost=False).soon  # `ghost=False`: longest chain wins
     rate, model = forks / (blocks - 1), 1 - exp(-load)
     statistical_tolerance = binomial_tolerance(model, blocks - 1)
     rows = []
@@ -179,6 +187,7 @@ def _bitcoin_2012(settings: Settings) -> list[Row]:
 
 
 def _figure(rows: list[Row]) -> Figure:
+    """Plot both rates, without the points whose interval reaches 0, which a logarithmic axis cannot show."""
     stale = select_rows(rows, "stale")
     forks = select_rows(rows, "fork rate")
     intervals = [row.parameters["interval_s"] for row in stale]
@@ -210,5 +219,5 @@ EXPERIMENT = Experiment(
         Parameter("model_blocks", "blocks of the model of 2012", 100_000, 1_000, 10_000_000, quick=20_000, whole=True),
     ),
     run=run,
-    departures="a fixed difficulty, for a block every interval_s",
+    departures="a fixed difficulty, for a block every interval_s",  # how the runs differ from a newly created network
 )

@@ -1,12 +1,15 @@
 """Tactic `bursts`: performance tests in which simulated nodes get many transactions and no fault is injected.
 
-A *tactic* draws a *schedule*, the input of one run, from a seed and plays it. For most seeds, this tactic delegates to
-the package `healthy`. This module implements the rest, where validators with slow uplinks get many large transactions.
+Nodes can be correct and still waste bandwidth, for example by sending a transaction twice. This module exposes that
+with a *burst*: many large transactions at validators with slow uplinks. Like each *tactic* (kind of randomised test),
+it draws a *schedule*, the input of one run, from a seed and plays it. `draw_schedule`, `read_schedule` and `play` also
+serve the other fault-free runs, those of the package `healthy`, which get most seeds.
 
-A node's *share* is the bytes needed to send its clients' transactions to every other node. The links *need* the time
-that the largest share takes on one uplink. The invariant `efficiency` requires that:
+A node's *share* is the bytes needed to send its clients' transactions to every other node. With 4 nodes and 1 MB at
+each, it is 3 MB, which takes 24 s at 1 Mbit/s. The invariant `efficiency` requires that:
 
-- all transactions are final at every node within `TIME_FACTOR` times that time, or `DEADLINE_MIN_S` if that is longer;
+- all transactions are final at every node within `TIME_FACTOR` times the time that the largest share takes on one
+  uplink, or within `DEADLINE_MIN_S` if that is longer;
 - no node sends more than `BYTES_FACTOR` times the largest share.
 """
 
@@ -32,16 +35,16 @@ from raclette.sim.models import NetworkSpec
 from raclette.sim.simulate import Simulation
 from raclette.sim.upkeep import running_nodes
 
-_STREAM = 253
-_STREAM_KIND = 258
+_STREAM = 253  # id of the seed's random stream that draws a burst
+_STREAM_KIND = 258  # id of an independent one, which chooses between a burst and a healthy run
 TIME_FACTOR, DEADLINE_MIN_S, BYTES_FACTOR = 3, 15, 2
 # Bytes of data in one transaction, up to about the most that a mempool takes. The data is zeros, which cost least gas.
 DATA_SIZES = (3_000, 12_000, 48_000, 120_000)
 KBIT_PER_S = (1_000, 2_000, 4_000, 10_000)
 # Range of a burst's total size.
 BURST_BYTES = (1_500_000, 3_000_000)
-COUNT_MAX = 200
-RECEIVER = bytes(19) + b"\xff"
+COUNT_MAX = 200  # caps a drawn `count`, even if the burst then stays below that range
+RECEIVER = bytes(19) + b"\xff"  # the address to which all transactions go
 # (minimum, maximum) of each field of a schedule that is read from a file.
 _FIELD_RANGES = {
     "nodes": (4, 16),
@@ -54,7 +57,11 @@ _FIELD_RANGES = {
 
 @dataclass(frozen=True)
 class BurstSchedule(Schedule):
-    """`count` transactions of `size` bytes go to `nodes` validators in turn; with `at_one`, all go to the first."""
+    """`count` transactions of `size` bytes go to `nodes` validators in turn; with `at_one`, all go to the first.
+
+    `Schedule` adds the JSON form and calls `check` on reading it. `simpler` offers smaller versions of a failing run,
+    and `places` is the number of lines in the run's diagram.
+    """
 
     protocol: str
     seed: int
@@ -108,7 +115,7 @@ def read_schedule(protocol: str, values: Mapping[str, Any], path: str) -> Schedu
 
 
 def play(schedule: BurstSchedule | HealthySchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run either kind of schedule."""
+    """Run either kind of schedule. `tactic` labels the outcome, and `sink` receives the simulation's trace."""
     if isinstance(schedule, HealthySchedule):
         return play_healthy(schedule, tactic, sink)
     return play_burst(schedule, tactic, sink)
@@ -134,6 +141,7 @@ def config_of(schedule: BurstSchedule) -> SimConfig:
     """Return the simulator's settings for this schedule."""
     nodes, data = schedule.nodes, bytes(schedule.size)
     # Simulated clients always submit to the nodes in turn, so with `at_one` the other nodes get empty transactions.
+    # Transaction n goes to node `n % nodes`, from the account with that number (the first argument of `Call`).
     count = schedule.count * (nodes if schedule.at_one else 1)
     calls = (Call(n % nodes, RECEIVER, b"" if schedule.at_one and n % nodes else data) for n in range(count))
     bits_per_s = 1_000 * schedule.kbit_per_s
@@ -144,8 +152,9 @@ def config_of(schedule: BurstSchedule) -> SimConfig:
         seed=schedule.seed,
         # With `ports="sender"`, a frame occupies only its sender's uplink.
         network=NetworkSpec("constant", schedule.latency_ms * MILLISECOND, bits_per_s=bits_per_s, ports="sender"),
-        parameters=of_new_genesis(schedule.protocol, {}),
+        parameters=of_new_genesis(schedule.protocol, {}),  # the defaults of a newly created network
         accounts=nodes,
+        # After `patience`, a client would also submit to the next node, and so change the shares.
         workload=Workload(count=count, interval=MILLISECOND, patience=HOUR, calls=tuple(calls)),
     )
 
@@ -158,7 +167,7 @@ def play_burst(schedule: BurstSchedule, tactic: str, sink: Sink | None = None) -
     relay_bytes = [len(transaction.raw) * (config.nodes - 1) for transaction in transactions]
     largest_share = max(sum(relay_bytes[node :: config.nodes]) for node in range(config.nodes))
     needed_ns = largest_share * 8 * SECOND // (1_000 * schedule.kbit_per_s)
-    start = config.workload.start
+    start = config.workload.start  # the virtual time of the first submission, in ns
     end = start + max(TIME_FACTOR * needed_ns, DEADLINE_MIN_S * SECOND)
 
     def count_unfinished() -> int:
@@ -169,7 +178,7 @@ def play_burst(schedule: BurstSchedule, tactic: str, sink: Sink | None = None) -
         # `location[0]` is the header of the block that contains the transaction.
         return sum(location is None or location[0].number > chain.finalized.number for chain, location in locations)
 
-    bytes_sent: Counter[int] = Counter()
+    bytes_sent: Counter[int] = Counter()  # by node, for messages of all kinds
     world.network.on_sent = lambda frame: bytes_sent.update({frame.sender: len(frame.payload)})
     world.run_until(start)
     while world.kernel.now < end and (simulation.clients.waiting or count_unfinished()):
@@ -183,12 +192,12 @@ def play_burst(schedule: BurstSchedule, tactic: str, sink: Sink | None = None) -
         )
     if max_bytes_sent > BYTES_FACTOR * largest_share:
         problems.append(f"a node has sent {max_bytes_sent:,} bytes, where the largest share is {largest_share:,}")
-    breaches = [
+    breaches = [  # violations that the simulator's own checkers found
         Breach(entry["checker"], entry["detail"], entry["time_ms"] * MILLISECOND, entry["node"])
         for entry in report.violations
     ]
     breaches += [Breach("efficiency", problem, world.kernel.now) for problem in problems]
-    happened = {
+    happened = {  # statistics of the run
         "blocks": report.height,
         "events": report.events,
         "burst-ms": elapsed_ns // MILLISECOND,

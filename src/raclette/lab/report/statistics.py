@@ -1,6 +1,13 @@
 """Estimators of means, shares, counts and differences, with 95 % confidence intervals.
 
-Intervals of means assume that the runs' values are roughly normal; those of shares, counts and medians do not.
+A *share* is a proportion, of *hits* among *trials*; an `error` is a standard error. Trials in one simulation run often
+depend on each other (stale blocks come in bursts), and ignoring that makes an interval too narrow. Choose by the data:
+
+- One number per run: `mean` and `difference` if roughly normal, `mean_count` for counts of events, else `median`.
+- Independent trials: `share`.
+- Dependent trials in several runs: `pooled_share` weights all trials equally, `mean_share` all runs. For 1 hit in 10
+  and 27 in 90, they give 0.28 and 0.2.
+- One or a few long series of dependent trials: `batched_share`.
 """
 
 from bisect import bisect_right
@@ -64,11 +71,11 @@ def _student_interval(value: float, error: float, degrees: float) -> Estimate:
 
 
 def _moments(values: Sequence[float]) -> tuple[float, float]:
-    """Return the mean and its estimated variance (0 for one value). Raises ValueError for no values."""
+    """Return the mean and the square of its standard error (0 for one value). Raises ValueError for no values."""
     if not values:
         raise ValueError("a mean needs at least one value")
     count = len(values)
-    if min(values) == max(values):
+    if min(values) == max(values):  # exactly 0, without rounding noise
         return float(values[0]), 0.0
     average = fsum(values) / count
     return average, fsum((value - average) ** 2 for value in values) / (count - 1) / count
@@ -108,7 +115,7 @@ def _hull(first: Estimate, second: Estimate) -> Estimate:
 
 
 def _clopper_pearson(observed: float, trials: float) -> Estimate:
-    """Return the interval of Clopper and Pearson for a share; the number of trials may be fractional."""
+    """Return the exact binomial interval for the share `observed`; the number of trials may be fractional."""
     hits, misses = observed * trials, (1 - observed) * trials
     low = beta_quantile(_TAIL, hits, misses + 1) if hits > _NEGLIGIBLE else 0.0
     high = 1 - beta_quantile(_TAIL, misses, hits + 1) if misses > _NEGLIGIBLE else 1.0
@@ -162,8 +169,8 @@ def share_with_error(value: float, error: float, degrees: float, trials: float) 
     """Estimate a share from a standard error with that many degrees of freedom, and from the number of trials.
 
     The interval contains Student's, which allows for dependent trials, and the exact binomial one, which allows for
-    rare events. The latter counts the trials divided by the design effect: the observed variance over the binomial
-    one, at least 1. Without any hit the dependence cannot be observed, and the trials count as independent.
+    rare events. For the latter, `trials` is lowered to the number of independent trials that would give this `error`.
+    If the share is 0 or 1, or the error is 0, dependence cannot be observed, and all trials count.
     """
     if error > _NEGLIGIBLE and 0 < value < 1:
         trials = min(trials, value * (1 - value) / error**2)
@@ -184,6 +191,7 @@ def pooled_share(hits: Sequence[float], trials: Sequence[float], *, independent:
     value, error = ratio_and_error(hits, trials)
     if len(trials) == 1 and not independent:
         return single(value)
+    # Infinite degrees of freedom give the normal interval, which is not widened for having few groups.
     return share_with_error(value, error, inf if independent else len(trials) - 1, fsum(trials))
 
 
@@ -201,7 +209,8 @@ def mean_share(shares: Sequence[float], trials: Sequence[float] | None = None) -
         # The number of pooled trials whose share has the same binomial variance as this unweighted mean.
         total = count**2 / fsum(1 / tried for tried in trials)
     else:
-        # If all shares are equal, assume one hit (or miss) per run: a share of 0.1 needs at least ten trials.
+        # With `inf`, `share_with_error` derives the trials from the error. Equal shares have none, so assume one hit
+        # (or miss) per run: ten trials each for a share of 0.1 or 0.9, and one each for a share of 0 or 1.
         total = inf if error else count / (min(value, 1 - value) or 1)
     return share_with_error(value, error, count - 1, total)
 
@@ -209,8 +218,8 @@ def mean_share(shares: Sequence[float], trials: Sequence[float] | None = None) -
 def batched_share(runs: Sequence[Sequence[float]], trials_each: int = 1) -> Estimate:
     """Estimate a share from series in which neighbours depend on each other, such as the blocks of a chain.
 
-    Each run is a series of hits among `trials_each` trials, in order. If there are few runs, each is cut into
-    consecutive batches (the method of batch means), which must be longer than a typical burst of hits.
+    Each value of a run counts the hits among `trials_each` trials. Few runs are cut into consecutive batches that count
+    as independent (the method of batch means), so they must be longer than a typical burst of hits.
     Raises ValueError if all series are empty.
     """
     runs = [run for run in runs if run]
@@ -230,6 +239,7 @@ def mean_count(counts: Sequence[float]) -> Estimate:
     estimate = mean(counts)
     if not estimate.has_interval:
         return estimate
+    # Approximate Poisson by a binomial of many trials (also for no event, hence + 1); scale its share to events a run.
     trials = _POISSON_TRIALS * (fsum(counts) + 1)
     poisson_interval = _clopper_pearson(fsum(counts) / trials, trials).scaled(trials / len(counts))
     return _hull(estimate, poisson_interval).within(0.0, inf)
@@ -245,13 +255,14 @@ def median(values: Sequence[float]) -> Estimate:
     ordered, count = sorted(values), len(values)
     middle = (ordered[(count - 1) // 2] + ordered[count // 2]) / 2
     # The number of values below the true median is Binomial(count, 1/2), and the key is the probability that it is at
-    # most k. `rank` is the number of k for which that probability is within the tail.
+    # most k. `rank` is the number of k for which that probability is within the tail. The interval runs from the
+    # rank-th smallest value to the rank-th largest; with rank 0, even the extremes give less than 95 %.
     rank = bisect_right(range(count // 2), _TAIL, key=lambda k: beta_cdf(0.5, count - k, k + 1))
     return Estimate(middle, ordered[rank - 1], ordered[-rank]) if rank else single(middle)
 
 
 def quantile(ordered: Sequence[int], permille: int) -> int:
-    """Return the quantile of sorted values, in per mille. Raises ValueError for no values."""
+    """Return the sorted value at this quantile (990: the 99th percentile). Raises ValueError for no values."""
     if not ordered:
         raise ValueError("a quantile needs at least one value")
     return ordered[min(len(ordered) - 1, len(ordered) * permille // 1000)]

@@ -1,14 +1,17 @@
 """Execution of a sweep's *cells* (single runs) on local cores or an existing dask scheduler.
 
-Each cell gives a *row* of results, which the *journal* stores on disk. An exception or a dead worker gives an error row
-and no retry within the call (on dask, set `distributed.scheduler.allowed-failures: 0`).
+A *sweep* runs one scenario for many parameter values and seeds; its `Plan` lists the cells. Each cell gives a `Row`, a
+dict of columns, which the `Journal` writes to disk at once, so an interrupted sweep can resume. An exception or a dead
+worker gives an error row and no retry within the call (on dask, set `distributed.scheduler.allowed-failures: 0`).
 
 Each worker thread has one cell at a time, which bounds the number of futures and the loss from a crash. A cluster's
 threads are counted every second, since a batch system adds and removes them.
 
-All rows must come from the same code. `software()` identifies Raclette's, and `plan.code` is a fingerprint of the
-user's *own* code and data files. A worker that differs in either stops the sweep and leaves no row. Each cell checks
-that, since workers come and go, and files are edited.
+Rows are comparable only if they come from the same code, yet workers come and go, and files are edited. So a worker
+wraps each `run_cell` in checks, whose failure stops the sweep and leaves no row:
+
+- `_run_if_same_code`, on dask only, compares Raclette's own version, `software()`.
+- `_run_with_own_code` compares the user's code and data files with their hashes in `plan.code`.
 """
 
 import logging
@@ -38,7 +41,7 @@ CONNECT_S = 20
 RECOUNT_S = 1.0
 
 RunCell = Callable[[Mapping[str, Any], tuple[tuple[str, Any], ...], int], Row]
-"""`run(scenario, values, seed)` gives the row of that run. It is pickled, so it must be a module-level function."""
+"""`run(scenario, values, seed)` gives the results with these (dotted key, value) pairs set. It must be picklable."""
 
 
 class SchedulerGone(RacletteError):
@@ -57,7 +60,7 @@ _Answer = Row | _OtherCode
 
 @contextmanager
 def connect_to_scheduler(scheduler: str) -> Iterator[Any]:
-    """Connect to the dask scheduler at that address. Raises ConfigError."""
+    """Yield a dask `Client` of the scheduler at that address. Raises ConfigError."""
     from distributed import Client
 
     with _silence_loggers(("distributed", "distributed.client")):
@@ -126,8 +129,8 @@ def run_sweep(
 
 def _run_locally(plan: Plan, cells: Sequence[Cell], run: RunCell, workers: int) -> Iterator[_Answer]:
     work = partial(_run_with_own_code, plan.code, run, plan.scenario)
-    # Code that workers could not load from files must run in this process. `tie_to_process` then returns the reason,
-    # and `processes` notifies the user.
+    # `tie_to_process` only returns why workers could not load the same code from files, or "". If several
+    # workers are wanted, `processes` warns of that reason, and raises ConfigError if Raclette's files were edited.
     count = plan.code.processes(min(workers, len(cells)))
     if not workers or plan.code.tie_to_process():
         yield from map(work, cells)
@@ -145,13 +148,13 @@ def _run_on_cluster(
 
     scenario = dict(plan.scenario)
     waiting = iter(missing)
-    running: dict[Any, Cell] = {}
-    finished: SimpleQueue[Any] = SimpleQueue()
+    running: dict[Any, Cell] = {}  # by dask future
+    finished: SimpleQueue[Any] = SimpleQueue()  # futures, put here by dask's callback thread
     threads, recount_at = 0, 0.0
     while True:
         if time.monotonic() >= recount_at:
             threads, recount_at = _count_threads(client), time.monotonic() + RECOUNT_S
-        # One cell waits even without workers, so that an adaptive cluster starts one.
+        # Submit a cell for each idle thread, and one even without workers, so that an adaptive cluster starts one.
         for cell in islice(waiting, max(0, max(threads, 1) - len(running))):
             call = _pickled_call(_run_if_same_code, software(), plan.code, run, scenario, cell)
             # `pure=False` gives the task a new key. With a known key, dask could return another sweep's result.
@@ -238,7 +241,7 @@ def _worker_version_error(client: Any, error: BaseException) -> ConfigError:
     """Describe the workers with other code, after one has failed to start a cell with `error`."""
     # Each worker's address maps to its version, or to the exception raised while it imported `software`.
     versions = client.run(pickle.loads, _pickled_call(software), on_error="return")
-    # The import fails without Raclette, and in the old release `UNIDENTIFIED`.
+    # The wording goes by the answer's type. The import fails without Raclette, and in the old release `UNIDENTIFIED`.
     templates = {ModuleNotFoundError: f"Raclette {UNIDENTIFIED} or none", str: "Raclette {}"}
     mismatches = [
         f"worker {address} has {templates[type(answer)].format(answer)}"
@@ -254,11 +257,12 @@ def _worker_version_error(client: Any, error: BaseException) -> ConfigError:
 
 
 def run_cell(run: RunCell, scenario: Mapping[str, Any], cell: Cell) -> Row:
-    """Run a cell and return its row; an exception goes into `error`."""
+    """Run a cell and return its row; the column "error" has the traceback of an exception, or else ""."""
     try:
         results = run(scenario, cell.values, cell.seed)
     except Exception:
         return _error_row(cell, traceback.format_exc())
+    # A result with the name of an identifying column is kept as `result.NAME`.
     return join_values_and_results(_identifying_columns(cell), {"error": ""} | results)
 
 

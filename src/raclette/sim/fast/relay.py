@@ -1,13 +1,16 @@
 """The Python side of the compiled block relay: it drives `fast.block_relay` and manages that module's arrays.
 
-The relay simulates the network between consensus engines. It delivers blocks in batches, running ahead of the engines
-by at most the *look-ahead*, the shortest delay of a message; `sim.block_relay` explains why that is safe.
+The relay simulates how blocks spread among miners, over the network that the `wiring` describes. Its event loop,
+`advance`, is machine code that works in arrays of fixed size (`net`) and returns when one is full. `FastRelay` then has
+`RelayStorage` make room, and resumes it. The miners' consensus logic (*engines*) stays with the caller, which gets the
+*deliveries* of blocks in batches. The relay may run ahead of the engines by the *look-ahead*, at most the shortest
+delay of a message, since nothing that they send can arrive sooner. Times are in ns.
 
-The *wiring* describes the network. `block_relay.RelayArrays` documents the arrays. A block's *slot* is its serial
-number. Until all nodes have the block, it also has a *row* of per-node state. Times are in ns.
+A block's *slot* is its serial number. Until all nodes have the block, it also has a *row* in the per-node arrays
+`state`, `times` and `who` (see `RelayArrays`); the row is then reused. `net.slots` holds its (row, number of holders).
 
 `net.meta` holds the run's counters and `net.const` its constants, each indexed by names such as `HEAP_SIZE`. `net.heap`
-is the event queue, whose row 0 is the next event. The *trace* buffers past events for the run's digest.
+is the event queue, whose row 0 is the next event. The *trace* buffers past events for the *digest*, the run's hash.
 """
 
 from hashlib import blake2b
@@ -67,14 +70,14 @@ def advance(net: RelayArrays) -> int:
     """Run the events before the time `meta[LIMIT]`, and return why it stopped. Each delivery may lower the limit."""
     meta = net.meta
     while meta[HEAP_SIZE] > 0 and net.heap[0, WHEN] < meta[LIMIT]:
-        # A restored link can add two announcements for each block.
+        # `step` needs room: `HEAP_RESERVE` events, plus two announcements for each block if it restores a cut link.
         if meta[HEAP_SIZE] + net.const[HEAP_RESERVE] + 2 * meta[SLOT_COUNT] > len(net.heap):
             return HEAP_FULL
         if meta[TRACED] == TRACE_ROWS:
             return TRACE_FULL
         if meta[OUT_COUNT] == BATCH_ROWS:
             return BATCH_FULL
-        time, code = net.heap[0, WHEN], net.heap[0, PAYLOAD]
+        time, code = net.heap[0, WHEN], net.heap[0, PAYLOAD]  # `code` packs kind, slot, receiver and sender
         meta[HEAP_SIZE] = drop_first(net.heap, meta[HEAP_SIZE])
         step(net, time, code)
         if meta[DONE_ROW] != NO_ROW:
@@ -83,12 +86,12 @@ def advance(net: RelayArrays) -> int:
 
 
 class RelayStorage:
-    """Owner of a run's arrays, which it grows and recycles for `advance`."""
+    """Owner of a run's arrays. Growing one replaces the tuple `net`, so read `net` anew afterwards; `meta` stays."""
 
     def __init__(self, wiring: RelayNetwork, lookahead: int) -> None:
         self.net = make_arrays(wiring, lookahead)
         self.net.meta[DONE_ROW] = NO_ROW
-        self._free_rows = list(range(len(self.net.state)))[::-1]
+        self._free_rows = list(range(len(self.net.state)))[::-1]  # a stack, with row 0 on top
         self._arrivals_by_slot: dict[int, npt.NDArray[np.int64]] = {}  # of blocks that all nodes have
         self._hash = blake2b(digest_size=32)
 
@@ -96,7 +99,7 @@ class RelayStorage:
         """Allocate a slot and its row; return the slot."""
         net = self.net
         slot = int(net.meta[SLOT_COUNT])
-        if slot > SLOT_MASK:
+        if slot > SLOT_MASK:  # it would not fit into an event's code
             raise Misuse(f"a run can have at most {SLOT_MASK} blocks; simulate fewer blocks")
         if slot == len(net.slots):
             self.net = net = net._replace(slots=grown(net.slots, 2 * slot))
@@ -154,14 +157,15 @@ class RelayStorage:
 class FastRelay:
     """`sim.block_relay.ReferenceRelay`, compiled. The first instance in a process loads or compiles the code.
 
-    `relay_network.RelayKernel` documents the members.
+    It implements `relay_network.RelayKernel`. Of the counters, `skipped` has the redundant announcements, `lost` the
+    lost messages, and `incomplete` the blocks that some node lacks.
     """
 
     name = "fast"
 
     def __init__(self, wiring: RelayNetwork, lookahead: int | None = None) -> None:
         self.nodes = wiring.nodes
-        self.lookahead = min(wiring.lookahead, LOOKAHEAD_MAX_NS, lookahead or NEVER)
+        self.lookahead = min(wiring.lookahead, LOOKAHEAD_MAX_NS, lookahead or NEVER)  # NEVER is huge: no extra cap
         self.rows = RelayStorage(wiring, self.lookahead)
 
     @property
@@ -189,10 +193,11 @@ class FastRelay:
         return bool(self.rows.net.meta[HEAP_SIZE])
 
     def add(self, time: int, node: int) -> int:
+        """Record a block that `node` has mined, and return its slot. It spreads only after `announce`."""
         storage = self.rows
         slot = storage.allocate_slot()
         mark_held(storage.net, time, slot, int(storage.net.slots[slot, ROW]), node, KEPT)  # KEPT: not announced yet
-        storage.free_finished_row()
+        storage.free_finished_row()  # with a single node, all have the block already
         return slot
 
     def announce(self, time: int, slot: int, node: int) -> None:
@@ -202,6 +207,7 @@ class FastRelay:
         announce(storage.net, time, slot, node)
 
     def run(self, due: int) -> Batch:
+        """Return a time limit and all new deliveries before it. `due` is the engines' next event."""
         storage = self.rows
         meta = storage.net.meta
         meta[LIMIT] = due + self.lookahead
@@ -216,9 +222,10 @@ class FastRelay:
         return Batch(int(meta[LIMIT]) if limit is None else limit, zip(*columns, strict=True))
 
     def finish(self) -> None:
+        """Run all remaining events, recording the arrival times but discarding the deliveries."""
         storage = self.rows
         while self.pending:
-            storage.net.meta[LIMIT] = NEVER  # each delivery brings the limit nearer
+            storage.net.meta[LIMIT] = NEVER  # in every round, since deliveries lower it
             storage.net.meta[OUT_COUNT] = 0
             self._make_room(advance(storage.net))
 
@@ -239,11 +246,11 @@ class FastRelay:
 
 
 class FastDraws(Draws):
-    """The durations of miners' nonce searches as in `Draws`, computed `DRAWS_AHEAD` at a time for each node."""
+    """The same mining times as in `Draws` (exponential, of mean 2**48), computed `DRAWS_AHEAD` at a time per node."""
 
     def __init__(self, nodes: int, seed: int) -> None:
-        super().__init__(nodes, seed)
-        self._table = tables()
+        super().__init__(nodes, seed)  # sets `_seed`, and `_drawn`: each node's number of draws so far
+        self._table = tables()  # fixed-point logarithms and powers
         self._ahead = np.zeros((nodes, DRAWS_AHEAD), dtype=np.int64)
         # The arguments after the seed are the range of nodes to fill, and the number of draws that each has used.
         draw_ahead(self._ahead, U64(seed & (1 << 64) - 1), 0, nodes, 0, self._table)

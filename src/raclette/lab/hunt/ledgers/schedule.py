@@ -1,9 +1,14 @@
-"""Schedule of the tactic `ledger`, which tests ledgers against their reference models: the input of one seed's run.
+"""The input (*schedule*) of one run of the randomised test `ledger`: how it is drawn, shrunk and read from JSON.
 
-A *ledger* is the application that executes transactions. A *case* is a genesis (`setting`) and some blocks (`pages`) of
-*orders*, which are unencoded transactions. Besides cases, a schedule has self-contained checks: see `probes` and
-`trials`. A failing schedule is shrunk through `parts` and `simpler`, and stored as JSON; a `path` locates a value in
-that JSON for error messages.
+A *ledger* is the application that executes transactions. The test gives the same blocks to a ledger and to its `Model`,
+a simple second implementation, and compares them. A `LedgerSchedule` holds:
+
+- `stories`: *cases*, each a genesis (`setting`) and some blocks (`pages`) of *orders*. An order is an unencoded
+  transaction. It is typed `Any`, since each model has its own dataclass for it, `order_type`.
+- `probes`, which look for missing limits with costly input, and `trials`, which test one component such as the mempool.
+
+A failing schedule is shrunk by dropping `parts` and trying `simpler` copies; each `with_one_*` helper yields the copies
+that differ in one item. The base `Schedule` stores it as JSON, in which a `path` locates a value for error messages.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -24,10 +29,10 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random
 from raclette.primitives.spelling import accepted_are
 
-MODELS: Mapping[str, type[Model]] = PerLedger(lambda name: lab_of(name, "model").MODEL)
+MODELS: Mapping[str, type[Model]] = PerLedger(lambda name: lab_of(name, "model").MODEL)  # by ledger name
 # Ids of independent random streams of a seed.
 _STREAM, _STREAM_PROBE, _STREAM_CASES = 113, 134, 136
-ORDERS_MAX = 9
+ORDERS_MAX = 9  # in one block
 # Drawing of a block ends after this many orders, counted from the first that did not fit.
 _SURPLUS_ORDERS = 2
 # Cases of each ledger in one run.
@@ -41,7 +46,7 @@ def variant_models(ledger: str) -> Mapping[str, type[Model]]:
 
 @dataclass(frozen=True)
 class BlockSpec:
-    """A block of a case; `beneficiary` is in hex."""
+    """A block of a case; `beneficiary` is the address, in hex, that gets the `reward`."""
 
     timestamp: int = 0
     beneficiary: str = "00" * 20
@@ -85,8 +90,8 @@ class LedgerCase:
         for block, pages in zip(self.pages, with_one_removed(self.pages), strict=True):
             if not block.orders:
                 yield replace(self, pages=pages)
-        settings = [replace(setting, pool={})] if setting.pool else []
-        settings += [replace(setting, alloc=rest) for rest in with_one_key_removed(setting.alloc)]
+        settings = [replace(setting, pool={})] if setting.pool else []  # {}: run without a mempool
+        settings += [replace(setting, alloc=rest) for rest in with_one_key_removed(setting.alloc)]  # initial funds
         # A parameter that selects the model must stay.
         variant_keys = variant_models(self.ledger).keys() & setting.parameters.keys()
         fewer = with_one_key_removed(setting.parameters)
@@ -125,14 +130,14 @@ def _simpler_blocks(block: BlockSpec) -> Iterator[BlockSpec]:
 
 
 def _with_one_field_reset(instance: Any) -> Iterator[Any]:
-    """Yield copies with one field reset to its default."""
+    """Yield copies of a dataclass with one field reset to its default; fields with a `default_factory` stay."""
     for attribute in fields(instance):
         if attribute.default is not MISSING and getattr(instance, attribute.name) != attribute.default:
             yield replace(instance, **{attribute.name: attribute.default})
 
 
 def draw_case(ledger: str, seed: int, variant: str = "") -> LedgerCase:
-    """Draw a case, running the model so that each order suits the state that it meets."""
+    """Draw a case, running the model so that orders suit the state. `variant` is a key of `variant_models`, or ""."""
     # A ledger's position in this list selects its random stream. Ledgers with a `hunt_weight` of 0 come last.
     ledger_names = sorted(MODELS, key=lambda name: (not traits_of(name).hunt_weight, name))
     random = Random(seed, _STREAM + ledger_names.index(ledger))
@@ -147,7 +152,7 @@ def draw_case(ledger: str, seed: int, variant: str = "") -> LedgerCase:
         orders = tuple(_draw_orders(model, random))
         pages.append(BlockSpec(block.timestamp, block.beneficiary.hex(), block.reward, orders))
         model.settle()  # applies what follows the block's last order
-        model.finish()
+        model.finish()  # pays the reward
     return LedgerCase(ledger, setting, tuple(pages))
 
 
@@ -158,7 +163,8 @@ def _draw_orders(model: Model, random: Random) -> Iterator[Any]:
         order = model.draw_order(random)
         yield order
         raw = order.encode()
-        reading = model.read(order, raw)
+        reading = model.read(order, raw)  # None if it is invalid in every state; it is in the case all the same
+        # `take` applies the order, unless it refuses it or returns FULL: the block has too little gas left.
         if surplus or (reading is not None and model.take(Sent(order, raw, reading)) == FULL):
             surplus += 1
         if surplus == _SURPLUS_ORDERS:
@@ -174,7 +180,7 @@ class LedgerSchedule(Schedule):
     stories: tuple[LedgerCase, ...]
     probes: tuple[Probe, ...] = ()
     trials: tuple[Trial, ...] = ()
-    uses_protocol = False
+    uses_protocol = False  # makes `Schedule` omit `protocol` from the JSON
 
     @property
     def parts(self) -> Sequence[Any]:
@@ -207,6 +213,7 @@ class LedgerSchedule(Schedule):
 
     @classmethod
     def from_json(cls, protocol: str, values: Mapping[str, Any], path: str) -> Self:
+        """Read a schedule, whose "seed" is optional; then its orders, whose type depends on each case's ledger."""
         schedule = super().from_json(protocol, {"seed": 0, **values} if isinstance(values, Mapping) else values, path)
         typed = (case.with_typed_orders(f"{path}.stories.{index}") for index, case in enumerate(schedule.stories))
         return replace(schedule, stories=tuple(typed))
@@ -222,11 +229,11 @@ class LedgerSchedule(Schedule):
 
 
 def draw_schedule(protocol: str, seed: int) -> LedgerSchedule:
-    """Draw the cases of this seed; they differ by protocol, so that hunts do not repeat each other."""
+    """Draw the cases of this seed; they differ by protocol, so that testing another protocol tries new cases."""
     salted_seed = seed + (int.from_bytes(keccak256(protocol.encode())[:4]) << 32)
-    # `turn` numbers this tactic's runs, so that costly probes and trials can rotate.
+    # `turn` numbers this test's runs, so that costly probes and trials can rotate.
     turn, random = turn_of("ledger", seed), Random(salted_seed, _STREAM_CASES)
-    if only_ledger := ledger_of_seed(seed):
+    if only_ledger := ledger_of_seed(seed):  # each built-in ledger has a range of seeds that test it alone
         ledgers = [only_ledger]
         trials = draw_trials(salted_seed, has_election=ELECTIONS in traits_of(only_ledger).capabilities)
     else:

@@ -1,15 +1,18 @@
 """Experiment: Byzantine hash power that hybrid consensus tolerates, with seats from blocks or from fruits.
 
-Miners win the *seats* (votes) of a BFT committee by their blocks, or by *fruits*: easier proofs of work that a block
-must include within a *window* of blocks. A committee fails if a third of its seats are Byzantine. An attacker with the
-share rho of the hash power takes up to rho / (1 - rho) of the blocks, a third at rho = 1/4, but only about rho of the
-fruits. No protocol that confirms at the network's speed tolerates a third (Pass and Shi 2017). The three parts are:
+Miners win the *seats* (votes) of a BFT committee, which fails if a third of them are Byzantine. If blocks win seats, an
+attacker with the share rho of the hash power can withhold its blocks to displace honest ones. It then has up to
+rho / (1 - rho) of the seats: a third already at rho = 1/4. *Fruits* are easier proofs of work, which any block within
+a *window* of blocks may include. They survive a displaced block, so the attacker has only about rho of them. No
+protocol that confirms at the network's speed tolerates rho = 1/3 (Pass and Shi 2017). The three parts are:
 
 - Blocks: committees are consecutive stretches of a chain in which each attacker's block displaces an honest one.
 - Fruits: the attacker withholds blocks, censors honest fruits, and *hoards* its own to publish them together. Seats are
-  drawn from its best *segment* of ten windows, and the chance of failure is computed exactly.
+  drawn from a *segment*: as many consecutive fruits as ten windows are expected to hold. The chance of failure is
+  computed from the segment in which the attacker's share is highest, its *best*.
 - Simulated full nodes confirm that a committee of four tolerates one equivocating member and forks with two.
 
+The first two run for each given rho (`_rows_for_share`), and in a search for the rho that breaks them.
 A `Row` is one measurement with its verdict. `compare_to_bounds` and `compare` take its name, parameters, value and
 interval; `grounds` explains its tolerance. A `stream` selects an independent sequence of random numbers.
 """
@@ -45,13 +48,14 @@ HYBRID = Paper(
 IMPOSSIBLE = Paper("Pass and Shi 2017, Hybrid Consensus", "abstract (a third cannot be borne responsively)")
 # The shares of the hash power that the paper tolerates.
 BY_BLOCKS, BY_FRUITS = 1 / 4, 1 / 3
-# Expected fruits per block, and the depth of the block that an honest fruit points to. The window is `RECENCY` (the
-# paper's R) times that depth.
+# Expected fruits per block, and how far below the head the block is that an honest fruit points to. The fruit's window
+# starts at that block, and is `RECENCY` (the paper's R) times that depth long.
 _FRUITS, _DEPTH = 4, 32
 _WINDOW = RECENCY * _DEPTH
 # Blocks for which fruits are hoarded: less than a window, so that enough blocks remain to include them all.
 _HOARD = _WINDOW - 2 * _DEPTH
 _GAMMA = 1.0  # the share of honest miners that build on the attacker's block in a tie
+# `validators` makes four nodes the first committee, the one under test; `committee_size` is for elected ones.
 _FULL_NODE_PARAMETERS = {"block_interval_s": 1, "committee_size": 60, "stable_depth": 3, "validators": 4}
 _STREAM_BLOCKS, _STREAM_FRUITS = 11_000, 12_000
 # Steps of the bisection in `crossing`.
@@ -109,7 +113,7 @@ def draw_blocks(seed: int, stream: int, rho: float, seats: int, committees: int)
 
 
 def best_segment(seed: int, stream: int, rho: float, segments: int) -> float:
-    """Return the attacker's highest share of a segment's fruits when it withholds everything."""
+    """Return the attacker's highest share of a segment's fruits in a simulated chain of `segments` segments."""
     chain = Chain(_FRUITS, _DEPTH, _WINDOW, segment=SEGMENT_WINDOWS * _WINDOW * _FRUITS)
     attack = Attack(withholds_blocks=True, censors=True, hoard=_HOARD)
     # The best segment for the attacker is the `worst` for fairness.
@@ -137,7 +141,7 @@ def _rows_for_share(settings: Settings, number: int, rho: float, sizes: tuple[in
     rows, first_stream = list[Row](), number * len(sizes)
     for step, seats in enumerate(sizes):
         drawn = draw_blocks(seed, first_stream + step, rho, seats, committees)
-        if seats == max(sizes):
+        if seats == max(sizes):  # the share does not depend on the size, so report only the longest chain
             rows.append(_share_of_blocks(settings, rho, seats, drawn))
         rows.append(_chance_row(settings, "blocks: P(a third)", rho, seats, drawn.bad / committees, drawn))
     segments = settings.whole("segments")
@@ -147,7 +151,7 @@ def _rows_for_share(settings: Settings, number: int, rho: float, sizes: tuple[in
             "fruits: share of the best segment",
             {"rho": rho},
             best,
-            (best, best),
+            (best, best),  # a maximum, without an interval
             at_most=by_fruits(rho),
             tolerance=SIGMAS * (rho * (1 - rho) / (SEGMENT_WINDOWS * _WINDOW * _FRUITS)) ** 0.5,
             grounds="4 standard errors of a segment's fruits",
@@ -183,7 +187,7 @@ def _share_of_blocks(settings: Settings, rho: float, seats: int, drawn: Committe
 def _chance_row(
     settings: Settings, quantity: str, rho: float, seats: int, chance: float, drawn: CommitteeStats | None = None
 ) -> Row:
-    """Return a row that reports the chance of a failed committee, and passes with any value."""
+    """Report, without a verdict, the chance of a failed committee. `drawn` is None if it was computed, not sampled."""
     return compare(
         quantity,
         {"rho": rho, "seats": seats},
@@ -198,7 +202,7 @@ def _chance_row(
 
 
 def crossing(chance: Callable[[int, float], float]) -> float:
-    """Find the share in [0, 1/2] at which `chance(step, share)` reaches one half."""
+    """Bisect for the rho in [0, 1/2] where the rising `chance(step, rho)` is 1/2. `step` numbers the calls from 0."""
     low, high = 0.0, 0.5
     for step in range(_STEPS):
         middle = (low + high) / 2
@@ -212,7 +216,7 @@ def crossing(chance: Callable[[int, float], float]) -> float:
 def _threshold_rows(settings: Settings, progress: Callable[[float], None]) -> list[Row]:
     """Find the shares at which half of the large committees fail."""
     seats, committees, seed = settings.whole("large"), settings.whole("committees"), settings.seed
-    first_stream = len(settings.numbers("rho")) * len(settings.wholes("seats"))
+    first_stream = len(settings.numbers("rho")) * len(settings.wholes("seats"))  # after those of `_rows_for_share`
     blocks = crossing(lambda step, rho: draw_blocks(seed, first_stream + step, rho, seats, committees).bad / committees)
     progress(0.5)
 
@@ -221,16 +225,16 @@ def _threshold_rows(settings: Settings, progress: Callable[[float], None]) -> li
         return float(tail_probability(best, seats, too_many(seats)))
 
     fruits = crossing(chance_by_fruits)
-    # The rho at which the formula with hoarding gives a third of the fruits.
+    # The rho at which the formula with hoarding gives a third of the fruits: there the lambda jumps from 0 to 1.
     fruits_bound = crossing(lambda _, rho: float(by_fruits(rho) >= BY_FRUITS))
     common: dict[str, Any] = {"tolerance": _TOLERANCE, "trials": _STEPS * committees, "seed": seed}
     # Each tuple holds a row's parameters, value and interval.
     at_blocks = {"seats": seats}, blocks, (blocks - _TOLERANCE, blocks + _TOLERANCE)
     at_fruits = {"seats": seats}, fruits, (fruits - _TOLERANCE, fruits + _TOLERANCE)
-    chance = "draws and skewness of finite committees"
+    noise = "draws and skewness of finite committees"
     hoard = "segments' chance; the bound is 1/3 less a hoard in ten windows"
     return [
-        compare("blocks: breaks at", *at_blocks, published=BY_BLOCKS, grounds=chance, source=str(HYBRID), **common),
+        compare("blocks: breaks at", *at_blocks, published=BY_BLOCKS, grounds=noise, source=str(HYBRID), **common),
         compare_to_bounds(
             "fruits: breaks at", *at_fruits, at_least=fruits_bound, grounds=hoard, source=str(HYBRID), **common
         ),

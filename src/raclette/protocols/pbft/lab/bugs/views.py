@@ -1,12 +1,16 @@
 """Planted view-change bugs of PBFT: lost prepared certificates, unverified NEW-VIEWs, wrong timeouts.
 
-Each *mutant* monkey-patches the real code (`Swap`), and randomised tests must then report one of its `invariants`.
-`SAFETY` and `PROGRESS` list the checkers of agreement and of liveness. `source` says where the bug or the rule was
-published. PBFT-n are rules of spec/pbft.md.
+These bugs measure whether the randomised tests find real mistakes. Each entry of `MUTANTS` has an id, the protocol, a
+title, and the `source` that published the bug or the rule. `Swap(Class, "name", function)` monkey-patches the real
+code, which is why the functions here take `self`. One of the checkers in `invariants` must then fire; `SAFETY` and
+`PROGRESS` list those of agreement and of liveness. PBFT-n are rules of spec/pbft.md.
 
-A view's *base* is the block from which it starts, and its `holder` is the replica whose VIEW-CHANGE shows it. The
-*lock*, `core.prepared`, is a replica's prepared certificate of highest *rank*, which is (view, height). `core.tip` is
-the last block accepted in the view, or None while the base is missing. `core.active` is False during a view change.
+In a correct view change, each replica's VIEW-CHANGE carries its *lock*: its prepared certificate of highest *rank*,
+which is (view, height). A NEW-VIEW holds a quorum of them. The view starts from their highest lock, the *base*, whose
+sender is the `holder`; or, with `holder` None, from the replica's last final block if that is higher or no lock exists.
+
+`core` is the replica's state: `me` is its number, `prepared` its lock, and `slots` its proposals and votes by height.
+`tip` is the last block accepted in the view, or None while the base is missing. `active` is False during a view change.
 """
 
 from raclette.chain.block import Block
@@ -46,7 +50,7 @@ def _choose_ignoring_prepared(self: ViewChanging, message: NewView) -> Base:
 
 
 def _choose_or_final(self: ViewChanging, message: NewView) -> Base:
-    """Choose the base as usual, or the last final block if nothing is prepared."""
+    """Choose the highest lock, even one below the last final block; without any lock, choose that block."""
     chosen = choose_base(message.view_changes, self.core.chain.genesis)
     return chosen if chosen.holder is not None else _final_as_base(self)
 
@@ -112,13 +116,14 @@ def _on_new_view_again(self: ViewChanging, message: NewView) -> None:
 
 
 def _find_base_if_locked_on(self: Ordering, me: int) -> None:
-    """Vote on a base only if it is the prepared block or a descendant of it."""
+    """Refuse a base that does not extend our own lock, whereas a correct replica follows the NEW-VIEW."""
     core = self.core
+    # If a locked replica is about to adopt a base that is not final, walk back from it to the lock's height.
     if core.tip is None and core.active and core.prepared is not None and core.base_height > core.final.number:
         ancestor: Header | None = core.chain.header(core.base_hash)
         while ancestor is not None and ancestor.number > core.prepared.height:
             ancestor = core.chain.header(ancestor.parent_hash)
-        # Refuse the base if the lock is not final yet and is not among the base's ancestors.
+        # Refuse the base if the lock is not final yet and the walk ended at another block (None: header unknown).
         if (
             core.prepared.height > core.final.number
             and ancestor is not None
@@ -129,7 +134,7 @@ def _find_base_if_locked_on(self: Ordering, me: int) -> None:
 
 
 def _accept_if_locked_on(self: Ordering, me: int) -> bool:
-    """Refuse every other block at the prepared block's height."""
+    """Refuse any other block at the height of a lock that is not final. Return whether the tip advanced."""
     core, lock = self.core, self.core.prepared
     if core.tip is not None and lock is not None and core.final.number < lock.height == core.tip.number + 1:
         slot = core.slots.get(lock.height)
@@ -139,7 +144,7 @@ def _accept_if_locked_on(self: Ordering, me: int) -> bool:
 
 
 def _validate_on_any_parent(self: Ordering, tip: Header, sender: int, header: Header, block: Block) -> str:
-    """Validate a proposal against its own parent instead of the tip; return the reason to refuse it, if any."""
+    """Validate a proposal against its own parent instead of the tip; return the reason to refuse it, or ""."""
     parent = self.core.chain.header(header.parent_hash)
     return _rejection_reason(self, tip if parent is None else parent, sender, header, block)
 
@@ -147,7 +152,7 @@ def _validate_on_any_parent(self: Ordering, tip: Header, sender: int, header: He
 def _decode_unlinked(self: Codec, header: Header, certificate: bytes) -> FinalityProof:
     """Accept a certificate whose headers do not link the block to the committed one."""
     proof = self._parse_finality(header, certificate)
-    # The limit on the number of headers stays: the true decoder raises for it.
+    # `descendants` are those headers. More than `window` of them are still refused, by the original decoder.
     return proof if len(proof.descendants) <= self.window else _decode_finality(self, header, certificate)
 
 
@@ -165,7 +170,7 @@ def _double_without_cap(self: Timers) -> None:
 
 
 def _on_backup_vote(self: Timers, vote: Vote) -> None:
-    """Ignore the primary's late votes, among them its PRE-PREPARE."""
+    """Take only backups' late votes as signs of a slow network, not the primary's (such as its PRE-PREPARE)."""
     if vote.sender != self.core.committee.primary(vote.view):
         _on_vote(self, vote)
 
@@ -303,7 +308,7 @@ MUTANTS: tuple[Mutant, ...] = (
         source="raclette docs pbft, PBFT-55",
         invariants=PROGRESS,
         swaps=(
-            Swap(Timers, "on_new_view", lambda self, message: None),
+            Swap(Timers, "on_new_view", lambda self, message: None),  # a late NEW-VIEW does not raise the cap
             Swap(Timers, "on_vote", _on_backup_vote),
             Swap(timeouts, "STALLED_MAX", 1 << 32),  # nor do many views without a final block raise the cap
         ),
