@@ -1,9 +1,11 @@
 """Scenarios and sweeps from Python, with results as tables (`raclette docs notebooks`).
 
 A *scenario* is a TOML file that describes a simulation. A *sweep* runs it for every combination of values of some keys
-(its *axes*). A `Job` is one scenario under one seed, and an `Outcome` its result. A run's *record* is the detailed
-timeline that figures need. `MeasuredCode` fingerprints the user's code and data files, so that edits between runs are
-detected.
+(its *axes*). `run_scenario` and `run_sweep` both validate their input and call `_run`. That makes a `Job` for each
+scenario and seed, gets its `Outcome` from `_execute`, and wraps it as a `Run`, one row of the `Table`.
+
+Figures need a run's *record*, its detailed timeline, which only small calls keep. Runs are deterministic, so a notebook
+can repeat one to get it. `MeasuredCode` fingerprints the code and data files, so that an edit between runs is detected.
 """
 
 import multiprocessing
@@ -36,7 +38,7 @@ RECORDS_MAX = 5
 PARALLEL_FROM_S = 4.0
 # Seconds between two updates of the progress line.
 PROGRESS_INTERVAL_S = 0.2
-SWEEP_SEEDS = 10
+SWEEP_SEEDS = 10  # the default number of seeds for each combination
 
 
 class Run(dict[str, Any]):
@@ -49,12 +51,14 @@ class Run(dict[str, Any]):
         self, title: str, values: Mapping[str, Any], job: Job, outcome: Outcome, code: MeasuredCode | None = None
     ) -> None:
         results = row_of(job.scenario, outcome.report, outcome.numbers)
+        # A result with the same name as a swept key gets the column `result.NAME`.
         super().__init__(join_values_and_results({**values, "seed": job.seed}, results))
         self.report: dict[str, Any] = outcome.report | {"metrics": outcome.metrics}
         self._title, self._job, self._outcome = title, job, outcome
         self._code = code or MeasuredCode()
 
     def _repr_html_(self) -> str:
+        # Notes are warnings to show with the figures, such as that a setting had no effect.
         notes = seed_notes(self._job.scenario, [self._outcome.numbers | self._outcome.report])
         # The digest, a hash of all events, is empty if the run ended in an exception or its worker died.
         if self._outcome.record is None and self.report["digest"]:
@@ -112,6 +116,7 @@ def run_scenario(
     if seeds is not None:
         if "seeds" in values:
             raise ConfigError("seeds: also given in overrides; use only one of them")
+        # A count of seeds starts at the scenario's own first seed, so the scenario is read once just for that.
         values["seeds"] = read_seeds(seeds, read_scenario(file, values, beyond=beyond).seeds[0])
     return _run(file, values, (), [_Point({}, read_scenario(file, values, beyond=beyond))], jobs, progress)
 
@@ -148,7 +153,7 @@ def run_sweep(
     try:
         check_size(axes, seed_list)
         points = [_Point(dict(point), scenario_of(dict(point))) for point in combinations(axes)]
-        check_axes(axes, scenario_of)
+        check_axes(axes, scenario_of)  # refuses an axis that changes nothing or has a reserved name
     except ConfigError as error:
         # The checks word their errors for the command line. Remove the dashes and the hint about its options.
         if str(error).startswith("--over"):
@@ -173,7 +178,8 @@ def _run(
     progress: bool,
 ) -> Table:
     """Run every point under each of its seeds, and return the rows in that order."""
-    processes = 0 if jobs is None else whole_number("jobs", jobs)
+    processes = 0 if jobs is None else whole_number("jobs", jobs)  # 0 lets `_execute` decide
+    # The data files that the scenarios refer to, for the fingerprint.
     files = {
         path
         for point in points
@@ -203,14 +209,15 @@ def _execute(work: Sequence[Job], code: MeasuredCode, jobs: int) -> Iterator[tup
     module state for the next. `jobs` is the number of processes. With 0, built-in code starts in this process, and
     moves to all cores once enough work remains.
     """
-    code.confirm_installation()
-    code.confirm()
+    code.confirm_installation()  # checks Raclette's own files on disk
+    code.confirm()  # checks the user's code and data files
     run = partial(_run_numbered, code)
     # A daemon process is already a worker of some pool, so it runs one job at a time.
     processes_wanted = 1 if multiprocessing.current_process().daemon else jobs or usable_cores()
     process_count = code.processes(min(processes_wanted, len(work)))  # 1 if workers cannot load the code
     # `tie_to_process` returns a reason if a worker could not load the same code from files.
     is_portable = not code.tie_to_process()
+    # Each pass runs one job here, or hands the rest of the iterator `waiting` to workers and returns.
     waiting, started_at = enumerate(work), time.monotonic()
     for done in range(len(work)):
         remaining = len(work) - done
@@ -220,7 +227,7 @@ def _execute(work: Sequence[Job], code: MeasuredCode, jobs: int) -> Iterator[tup
             # `embedded`: the calling program may have threads and no `__main__` guard.
             with Workers(run, min(process_count, remaining), embedded=True) as workers:
                 for (index, job), result in workers.run(waiting):
-                    yield index, outcome_of(job, result)
+                    yield index, outcome_of(job, result)  # a worker's death becomes an outcome with a violation
             return
         yield done, run(next(waiting))
 

@@ -1,12 +1,15 @@
 """Network description for block relay: graph, delays, faults and event codes.
 
-`block_relay.ReferenceRelay` and the compiled `fast.relay.FastRelay` both run on a `RelayNetwork` and agree on every
-event.
+To simulate thousands of miners, a *kernel* models only how blocks spread: by default a node announces a block (INV), a
+neighbour requests it (GETDATA) and receives it (BLOCK). Two kernels, `block_relay.ReferenceRelay` and the compiled
+`fast.relay.FastRelay`, must agree on every event. This module has what they share: their constants, their input
+(`RelayNetwork`, the *wiring*) and their interface (`RelayKernel`). Times are virtual ns.
 
-They are the *kernels*, or *wires*, that carry blocks between thousands of simulated miners, and `RelayKernel` is their
-interface. A `RelayNetwork` is also called the *wiring*. A *place* is a region, and a block's *slot* is its number in
-order of creation. The *look-ahead* is how far a kernel may run ahead of the miners: at most the shortest latency.
-SimBlock is the simulator of Aoki et al. (2019). Times are virtual ns.
+- A *place* is a region, and a block's *slot* is its number in order of creation.
+- A node has a sending and a receiving *port*, each of which carries one block at a time.
+- The *look-ahead* is how far a kernel may run ahead of the miners. It is at most the shortest latency, since nothing
+  that a miner does can reach another node sooner.
+- SimBlock is the simulator of Aoki et al. (2019), whose network model `regional` follows.
 """
 
 from collections.abc import Iterable, Sequence
@@ -40,7 +43,7 @@ RELAYS = ("announced", "pushed")
 # block before it is announced.
 UNKNOWN, REQUESTED, RECEIVED, HELD, KEPT = 0, 1, 2, 3, 4
 
-NEVER = 1 << 62
+NEVER = 1 << 62  # a time after every event
 # Longest delay of one message: a Pareto tail has no end, but a clock of 64 bits has.
 DELAY_MAX_NS = 86_400 * SECOND
 # The time in which a receiver validates a block.
@@ -50,9 +53,9 @@ RETRY_NS = 60 * SECOND
 # No kernel looks further ahead than this, and a run goes on so long after its last delivery: every kernel then stops at
 # the same event.
 LOOKAHEAD_MAX_NS = SECOND
-# A second copy of a message comes up to 2**26 ns (67 ms) after the first.
+# Shifts a 64-bit draw to the lag of a duplicate behind its original: up to 2**26 ns (67 ms).
 LATE_SHIFT = 64 - 26
-# Above this share of lost messages nothing would ever arrive.
+# The highest accepted rate of loss, and of duplication. At 100 % loss, retries would never end.
 LOSS_PPM_MAX = 900_000
 # The increment of the generator splitmix64.
 GOLDEN = 0x9E3779B97F4A7C15
@@ -65,7 +68,7 @@ SALT_DUPLICATE, SALT_LATE = 0xD6E8FEB86659FD93, 0xA0761D6478BD642F
 
 
 class Delay(NamedTuple):
-    """How long a message travels between two places: `mean_ms` of SimBlock's Pareto law, or exactly `constant` ns."""
+    """The latency between two places: Pareto-distributed with `mean_ms`, or if that is 0, exactly `constant` ns."""
 
     mean_ms: Milliseconds = 0
     constant: int = 0
@@ -196,6 +199,7 @@ class RelayNetwork:
     def transfers(self) -> list[list[tuple[int, int, int]]]:
         """Return, from each place to each, a block's time at the sender, at the receiving port, and on an idle path."""
         if self.stop_and_wait or self.ports == "sender" or not self.upload:
+            # The 0 tells a kernel not to model the receiving port.
             return [[(path, 0, path) for path in row] for row in self.transmit]
         return [
             [(up, down, max(path, up, down)) for down, path in zip(self.download, row, strict=True)]
@@ -203,7 +207,9 @@ class RelayNetwork:
         ]
 
     def link_time(self, cut: Cut) -> int:
-        """Return the time of the LINK event that ends `cut`. Pushes are carried out one look-ahead late."""
+        """Return the time of the LINK event that ends `cut`."""
+        # Kernels compute each push one look-ahead after its nominal time, so that sending ports are used in the same
+        # order however far a kernel runs ahead. That includes the pushes over a restored link.
         return cut.end + (self.lookahead if self.is_pushed else 0)
 
     @property
@@ -213,7 +219,7 @@ class RelayNetwork:
 
     @property
     def is_pruned(self) -> bool:
-        """Whether redundant announcements are skipped (see `block_relay`)."""
+        """Whether an announcement is skipped if another one of that block reaches the node first."""
         return self.prune and not self.is_impaired
 
 
@@ -225,8 +231,8 @@ def threshold(ppm: int) -> int:
 def regional(
     graph: Sequence[Sequence[int]], model: Regions, block_bytes: int, seed: int, **changes: object
 ) -> RelayNetwork:
-    """Return the wiring of a regional model; uplinks stop and wait as in SimBlock, unless changed or pushed."""
-    table = model.table
+    """Return a regional model's wiring. `changes` set more fields; announced relay defaults to stop-and-wait."""
+    table = model.table  # latencies, and bandwidths in bit/s, by region
     bits = block_bytes * 8
     return RelayNetwork(
         graph=graph,
@@ -270,7 +276,7 @@ class Batch(NamedTuple):
     """Deliveries in order of (time, slot, node); every one before `limit` is among them."""
 
     limit: int
-    deliveries: Iterable[tuple[int, int, int, int]]
+    deliveries: Iterable[tuple[int, int, int, int]]  # each has the fields of `Delivery`
 
 
 class RelayKernel(Protocol):
@@ -307,7 +313,7 @@ class RelayKernel(Protocol):
         """Announce a block to the node's neighbours. `time` must be at least the last `Batch.limit` - `lookahead`."""
 
     def run(self, due: int) -> Batch:
-        """Run all events that are certain if nothing is announced before `due` (see `block_relay`)."""
+        """Run the events before min(`due`, next delivery) + `lookahead`; `due` is the miners' next own event."""
 
     def finish(self) -> None:
         """Let everything that is still under way arrive."""

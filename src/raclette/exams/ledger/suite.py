@@ -1,16 +1,18 @@
 """Conformance tests of a ledger. Every ledger must pass `check_ledger`; a failure names the violated property.
 
-The exam does not know the ledger's rules. It needs samples: a genesis, valid and invalid transactions, and a block
-context. It checks what consensus relies on: execution is deterministic, a proposer's block passes validation, a refusal
-has no effect, nothing is spent twice, money is conserved, admission and execution agree at boundary values
-(`boundary_values`), and reorganisations leave no trace (`undo`).
+The exam checks what consensus relies on, such as deterministic execution, no double spending and conserved money. It
+does not know the ledger's rules, so the ledger's author supplies `samples`:
+
+- `alloc` has the genesis accounts, and `context` describes the block to execute: its number, gas limit, reward, etc.
+- `valid` transactions can be executed in their order. `invalid` ones decode, but can be executed neither before nor
+  after those. `undecodable` are bytes that `decode` must refuse.
 
 A *ledger* is the application that executes transactions, and *admission* its check before the mempool takes one. A
 check's docstring is advice to the ledger's author, printed if the check fails. The checks share three helpers:
 
-- `begin` returns a new ledger, its genesis state (`entries`, made from the accounts in `alloc`) and the valid samples.
+- `begin` returns a new ledger, its genesis state (`entries`, a map of bytes to bytes) and the decoded valid samples.
 - `run` executes a block on a copy of a state, and returns the execution's result and the new state. With
-  `strict=False` it skips invalid transactions, as a proposer does.
+  `strict=False` it skips invalid transactions, as a proposer does; by default they raise InvalidBlock.
 - `claim` raises InvariantBroken unless its condition holds.
 """
 
@@ -51,6 +53,7 @@ def questions(make_ledger: MakeLedger, samples: LedgerSamples) -> Iterator[Quest
     for check in _CHECKS:
         yield Question(check.__name__.strip("_").replace("_", " "), " ".join((check.__doc__ or "").split()))
         check(make_ledger, samples)
+    # Last, check that reorganisations leave no trace. No question is yielded for this.
     check_undo(make_ledger, samples.alloc, samples.context, (*samples.valid, *samples.invalid))
 
 
@@ -83,7 +86,7 @@ def _decoding_is_a_function_of_bytes(make_ledger: MakeLedger, samples: LedgerSam
 def _damaged_bytes_are_refused(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Refuse a damaged transaction or decode it to another sender, never to the original one."""
     ledger = make_ledger()
-    random = Random(len(samples.valid))
+    random = Random(len(samples.valid))  # a fixed seed, so that a failure is repeatable
     for raw in samples.undecodable:
         claim(_decode_or_none(ledger, raw) is None, f"{raw[:40].hex()} is refused")
     for raw in samples.valid:
@@ -111,9 +114,9 @@ def _decode_or_none(ledger: Ledger, raw: bytes) -> Transaction | None:
 def _admission_is_read_only(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Make `admit` judge the state as `execute` does, without writing to it."""
     ledger, entries, valid = begin(make_ledger, samples)
-    state = ExamState(entries)
-    # A standing has the sender's next nonce and funds, the maximum cost, and in `futile` why the transaction would
-    # fail.
+    state = ExamState(entries)  # counts its `writes`
+    # The `standing` has the sender's `funds` and `next_nonce` (None for a transaction without a nonce), and the maximum
+    # `cost`. `futile` says why the transaction would fail, or is None.
     standing = ledger.admit(valid[0], state)
     claim(standing == ledger.admit(valid[0], state), "admission twice gives the same standing")
     claim(standing.next_nonce == valid[0].nonce, "the first valid transaction has its sender's next nonce")
@@ -125,7 +128,7 @@ def _admission_is_read_only(make_ledger: MakeLedger, samples: LedgerSamples) -> 
         try:
             ledger.admit(ledger.decode(raw), state)
         except Refused:
-            continue
+            continue  # admission may refuse these or not; only its writes matter here
     claim(state.writes == 0, "admission writes nothing")
 
 
@@ -147,6 +150,7 @@ def _proposer_and_validator_agree(make_ledger: MakeLedger, samples: LedgerSample
     ledger, entries, valid = begin(make_ledger, samples)
     invalid = [ledger.decode(raw) for raw in samples.invalid]
     execution, after = run(ledger, samples.context, valid, entries)
+    # The last transaction replays the first valid one. `refused` has (transaction, reason) pairs.
     proposed, state = run(ledger, samples.context, [*invalid, *valid, *invalid, *valid[:1]], entries, strict=False)
     claim(proposed.included == valid, "a proposer includes the valid ones among others, in order")
     claim(proposed.receipts == execution.receipts, "leaving others out changes no receipt")
@@ -167,7 +171,7 @@ def _a_bad_block_changes_nothing(make_ledger: MakeLedger, samples: LedgerSamples
         try:
             ledger.execute(samples.context, transactions, state, strict=True)
         except InvalidBlock:
-            state.revert(checkpoint)
+            state.revert(checkpoint)  # undoing a bad block's writes is the caller's job
             claim(state.entries == entries, "a bad block reverts to the state before")
         else:
             raise InvariantBroken(
@@ -182,6 +186,7 @@ def _nothing_is_spent_twice(make_ledger: MakeLedger, samples: LedgerSamples) -> 
     """Increment nonces or record spent inputs: `execute` must refuse the same bytes in a later block."""
     ledger, entries, valid = begin(make_ledger, samples)
     _, after = run(ledger, samples.context, valid, entries)
+    # Without a reward, a block that includes nothing must leave the state as it is.
     replayed, state = run(ledger, replace(samples.context, reward=0), valid, after, strict=False)
     claim(replayed.included == [] and state == after, "a transaction is executed once, in a later block too")
 
@@ -200,7 +205,7 @@ def _money_is_conserved(make_ledger: MakeLedger, samples: LedgerSamples) -> None
 def _block_boundaries_do_not_matter(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Let only the height, the time and the reward depend on the block."""
     ledger, entries, valid = begin(make_ledger, samples)
-    context = replace(samples.context, reward=0)
+    context = replace(samples.context, reward=0)  # otherwise more blocks would pay more rewards
     whole, after = run(ledger, context, valid, entries)
     gas, state = 0, entries
     for transaction in valid:
@@ -238,7 +243,7 @@ def _base_fee_and_gas_limit_follow_from_the_parent(make_ledger: MakeLedger, samp
     # Only an adaptive ledger changes its *terms*, the base fee and the gas limit, from block to block.
     if not isinstance(ledger, Adaptive) or not isinstance(other, Adaptive):
         return
-    for used in (0, context.gas_limit):
+    for used in (0, context.gas_limit):  # an empty parent and a full one
         parent = Header(
             context.parent_hash,
             context.number,
@@ -281,6 +286,8 @@ def _unknown_queries_raise_misuse(make_ledger: MakeLedger, samples: LedgerSample
     raise InvariantBroken("ledger exam: requirement not met: an unknown query raises Misuse")
 
 
+# The checks in running order; add a new one here. Their advice mentions `chain.ledger_loop.run_in_order`, a ready-made
+# loop for a ledger's `execute`.
 _CHECKS: tuple[Callable[[MakeLedger, LedgerSamples], None], ...] = (
     _genesis_is_a_function_of_alloc,
     _decoding_is_a_function_of_bytes,

@@ -1,10 +1,15 @@
 """Advice, tables and report page of `raclette lab compare --which`.
 
-`choice.py` supplies the measurements. A *place* is a simulated network. A `Curve` has one protocol's `loads` there:
-points of rate and latency, from the idle network up to the highest sustained rate, `peak_rate`. Its `asked` is the
-point at the user's `rate` (0: none given). If nothing was measured, it has no loads, and `why` says why. A `Trouble`
-has the longest waits while the leader crashes (`died_ms`) or equivocates (`lied_ms`). Most runs simulate only
-*engines*, the consensus state machines, instead of whole nodes.
+The command helps a user choose a protocol. `choice.py` measures the candidates; this module ranks them and words the
+result, naming no winner where the measurements are too uncertain. Its inputs are:
+
+- `rate`: the transactions per second that the user expects. With 0, protocols are ranked by their idle latency.
+- A `Curve` for each protocol and *place* (simulated network). Its `loads` are points of rate and latency, from idle up
+  to the *limit*, the highest sustained rate (`peak_rate`). If there are none, `why` has the reason. `asked` is the
+  point at `rate`; None if no rate was given, or if it was not sustained or is above the limit.
+- `Trouble`s: a protocol's longest wait for finality when the leader crashes (`died_ms`) or equivocates (`lied_ms`).
+
+Most runs simulate only *engines*, the consensus state machines, instead of whole nodes.
 
 `say` formats a number with its unit, and `listed` joins names as in a sentence.
 """
@@ -41,6 +46,7 @@ from raclette.sim.config import Workload
 
 # Latencies that differ by less than this factor count as equal, however narrow their intervals are.
 TIE = 1.05
+# Column headings of `table`, `asked_table`, `best_table` and `trouble_table`.
 HEAD = ("network", "protocol", "idle latency", "latency at the limit", "transactions/s")
 ASKED_HEAD = ("network", "protocol", "latency at your rate", "measured on")
 BEST_HEAD = ("network", "lowest latency", "highest throughput")
@@ -79,7 +85,7 @@ def advice(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 0
 def _rank_by_latency(place: Place, curves: Sequence[Curve], rate: float) -> tuple[Leaders, dict[str, Load]]:
     """Rank the protocols that carry `rate` in a place by their latency; also return their loads.
 
-    `Leaders` are the winners of the ranking: the `best` protocols, and the `undecided` ones that none clearly beats.
+    The ranking has the `best` names, and the `undecided` ones, which are not clearly beaten either; fastest first.
     """
     place_curves = [curve for curve in curves if curve.place == place and curve.loads]
     loads = {curve.protocol: load for curve in place_curves if (load := curve.asked if rate else curve.loads[0])}
@@ -122,7 +128,7 @@ def _format_range(ascending: Sequence[str]) -> str:
 
 def _caveats(curves: Sequence[Curve]) -> Iterator[str]:
     """Name the protocols that were not loaded to their limit, and those of which only engines ran at the rate."""
-    # Protocols whose blocks are final by depth are loaded only to the fractions `MINED_LOAD_FRACTIONS` of their limit.
+    # `by_depth`: a block is final once enough blocks follow it. Such protocols run at fixed fractions of capacity.
     if mined := dict.fromkeys(curve.protocol for curve in curves if curve.by_depth):
         percentage = f"{100 * MINED_LOAD_FRACTIONS[-1]:.0f} %"
         yield f"The loads of {listed(list(mined))} end at {percentage} of what full blocks carried in one run."
@@ -132,6 +138,7 @@ def _caveats(curves: Sequence[Curve]) -> Iterator[str]:
 
 def trouble_conditions(troubles: Sequence[Trouble]) -> str:
     """Describe the runs with a faulty leader."""
+    # `beyond` is non-empty if one Byzantine node (a *liar*) already exceeds the protocol's fault bound.
     over_tolerance = [trouble.protocol for trouble in troubles if trouble.beyond]
     excess = f" One liar is more than {listed(over_tolerance)} can tolerate there." if over_tolerance else ""
     # A run lasts `FAULT_RUN_S` seconds, and the crash its middle third.
@@ -167,7 +174,7 @@ def _most_often_fastest(curves: Sequence[Curve], places: Sequence[Place], rate: 
 def _fault_sentences(
     troubles: Sequence[Trouble], best: Sequence[str], fault: str, wait_of: Callable[[Trouble], float | None]
 ) -> Iterator[str]:
-    """Describe the waits after a leader fault: the shortest, and those of the `best` protocols."""
+    """Describe the longest wait after a leader fault, for the quickest protocol and those with the `best` latency."""
     waits = sorted((wait, trouble.protocol) for trouble in troubles if (wait := wait_of(trouble)) is not None)
     if waits:
         timeout = {trouble.protocol: timeouts.timeout_suffix(trouble.timeout_ms) for trouble in troubles}
@@ -200,7 +207,7 @@ def _format_latency(load: Load) -> str:
 
 
 def table(curves: Sequence[Curve]) -> list[tuple[str, ...]]:
-    """Return a row of text for each place and protocol."""
+    """Return a row of `HEAD` for each place and protocol."""
     return [
         (
             curve.place.name,
@@ -214,7 +221,7 @@ def table(curves: Sequence[Curve]) -> list[tuple[str, ...]]:
 
 
 def asked_table(curves: Sequence[Curve], rate: float = 0) -> list[tuple[str, ...]]:
-    """Return a row of `ASKED_HEAD` for each place and protocol. A `rate` above a curve's loads may not have run."""
+    """Return a row of `ASKED_HEAD` for each measured curve: its latency at `rate`, or why there is none."""
 
     def cells(curve: Curve) -> tuple[str, str]:
         if (load := curve.asked) is None:
@@ -233,7 +240,7 @@ def best_table(curves: Sequence[Curve], rate: float = 0) -> list[tuple[str, ...]
 
 
 def trouble_table(troubles: Sequence[Trouble]) -> list[tuple[str, ...]]:
-    """Return the longest waits as rows of text."""
+    """Return a row of `TROUBLE_HEAD` for each protocol; a wait is "-" if its run failed or left a transaction open."""
     return [
         (
             trouble.protocol,

@@ -1,9 +1,12 @@
 """Generator of random EVM test cases: mostly valid contracts, and transactions that call them.
 
-A program is a sequence of *pieces*. Each leaves the stack unchanged and uses only relative jumps within itself, so
-shrinking can remove any of them. Arguments are mostly small, and sometimes near a limit.
+`differential_fuzzing` runs each case on two EVM interpreters and compares their results. Random bytes would mostly fail
+at once, so this generator precedes each opcode with plausible arguments: mostly small, and sometimes near a limit.
 
-`differential_fuzzing` runs each case on two EVM interpreters (*machines*) and compares their results.
+A program is a sequence of *pieces*, such as `PUSH1 5 PUSH1 0 SSTORE`. Apart from rare raw bytes, each leaves the stack
+unchanged and jumps only within itself, relative to PC. A failing case can thus be shrunk by removing pieces.
+
+Odds, repeated entries in a `choice` and the numbers of `case` labels only tune how often each form occurs.
 """
 
 from collections.abc import Callable
@@ -23,7 +26,7 @@ CONTRACTS = tuple((0xC0DE00 + index).to_bytes(20) for index in range(4))
 MINER = bytes([0xC0]) * 20
 _BASE_FEE = 7
 # What the arguments of an opcode are, the top one first: o(ffset), s(ize), k(ey), a(ddress), w(ei), g(as), b(lock),
-# i(ndex), r(eturned bytes), and v for any value.
+# i(ndex), r(eturned bytes), and v for any value. All arguments of an unlisted opcode are v.
 _ARGUMENT_KINDS = {
     "KECCAK256": "os",
     "MLOAD": "o",
@@ -89,14 +92,14 @@ class InitialAccount(NamedTuple):
 
 
 class RandomTransaction(NamedTuple):
-    """A transaction whose data is the concatenation of `pieces`."""
+    """A transaction (`message`), and its data once more, split into `pieces` for shrinking."""
 
     message: Message
     pieces: tuple[bytes, ...]
 
 
 class RandomCase(NamedTuple):
-    """A test case: the input of both machines."""
+    """A test case: the input of both interpreters."""
 
     fork: Fork
     environment: Environment
@@ -164,11 +167,11 @@ class _Generator:
             for opcode in opcodes_of(fork)
             if opcode and opcode.name not in (*_HALTING, *_JUMPS, "JUMPDEST") and not Op.PUSH0 <= opcode.number <= 0x9F
         ]
-        # An opcode pops `takes` words and pushes `leaves` words.
+        # An opcode pops `takes` words and pushes `leaves` words. Expressions have a result; statements have none.
         self._expressions = [opcode for opcode in ordinary if opcode.leaves]
         self._statements = [opcode for opcode in ordinary if not opcode.leaves]
         self._halting = [opcode for opcode in opcodes_of(fork) if opcode and opcode.name in _HALTING]
-        # Calls and creations get extra weight, since bugs in them are costly.
+        # The expressions from CREATE on are calls and creations. They get extra weight, since bugs in them are costly.
         self._calls = [opcode for opcode in self._expressions if opcode.number >= Op.CREATE]
         # By letter of `_ARGUMENT_KINDS`: a function from the depth to code that pushes such an argument.
         self._arguments: dict[str, Callable[[int], bytes]] = {
@@ -184,6 +187,7 @@ class _Generator:
             "r": self._return_data_size,
             "v": self.value,
         }
+        # Each account's next nonce, assuming that all transactions and authorizations generated so far are valid.
         self._nonces = dict.fromkeys(SENDERS, 0)
 
     # Code
@@ -196,7 +200,7 @@ class _Generator:
         return tuple(pieces)
 
     def _piece(self, depth: int) -> bytes:
-        """Generate one piece. A draw that no `case` matches, and any call at depth 0, gives a single statement."""
+        """Generate one piece: a single statement if `depth` is 0 or the draw matches no `case`."""
         match self._random.below(24) if depth else 23:  # 23 matches no case
             case 0 | 1:
                 return self._branch(self._piece(depth - 1))
@@ -245,7 +249,7 @@ class _Generator:
 
     def _branch(self, body: bytes) -> bytes:
         """Generate code that skips `body` if a random value is not 0."""
-        # condition PUSH2 distance PC ADD JUMPI body JUMPDEST; the distance counts from PC.
+        # condition PUSH2 distance PC ADD JUMPI body JUMPDEST; the distance spans PC, ADD, JUMPI and the body.
         return self.value(depth=1) + b"\x61" + (len(body) + 3).to_bytes(2) + b"\x58\x01\x57" + body + b"\x5b"
 
     def _jump_over(self, data: bytes) -> bytes:
@@ -261,7 +265,7 @@ class _Generator:
         return push(self._random.between(1, 9)) + b"\x5b" + body + count_down
 
     def _shuffle_stack(self) -> bytes:
-        """Generate DUP and SWAP operations on deep stack positions."""
+        """Generate code that pushes up to 17 words, applies DUPs and SWAPs, and then sums and pops them all."""
         height = self._random.between(2, 17)
         moves = [self._random.choice((Op.DUP1, Op.SWAP1)) + self._random.below(height - 1) for _ in range(4)]
         final_height = height + sum(move < Op.SWAP1 for move in moves)  # each DUP adds a word
@@ -271,8 +275,9 @@ class _Generator:
         """Generate a contract creation that pushes the new address, or 0."""
         code = self._random.choice(_DEPLOYED_CODES)
         size = len(code)
-        # The init code writes `code` to memory (0x52, MSTORE) and returns it (0xF3). `store` pushes the init code
-        # (0x7F, PUSH32) and writes it to memory. The arguments are its size, its offset and the wei to send.
+        # `init` writes `code` to memory (0x52, MSTORE), where it ends the first word, and returns it (0xF3, RETURN).
+        # `store` pushes `init` (0x7F, PUSH32) and writes it to the creator's memory at offset 0.
+        # `arguments` are those of CREATE: the size of `init`, its offset and the wei to send.
         init = bytes([Op.PUSH0 + size]) + code + push(0) + b"\x52" + push(size) + push(32 - size) + b"\xf3"
         store = b"\x7f" + init.ljust(32, b"\0") + push(0) + b"\x52"
         arguments = push(len(init)) + push(0) + push(self._random.below(2))
@@ -329,6 +334,7 @@ class _Generator:
         """Generate a transaction, usually a valid one."""
         random, fork = self._random, self._fork
         sender = random.choice(SENDERS)
+        # The low addresses are precompiles, or zero. None creates a contract, with the data as its init code.
         to = random.choice((*CONTRACTS, *CONTRACTS, random.choice(SENDERS), random.below(18).to_bytes(20), None))
         pieces = self.program(8) if to is None else (random.bytes(random.choice((0, 4, 36, 100, 1_000))),)
         message = Message(
@@ -337,7 +343,7 @@ class _Generator:
             to=to,
             value=random.choice((0, 0, 1, 2, 10**15)),
             data=b"".join(pieces),
-            gas=0,
+            gas=0,  # set below, since the required gas depends on the finished message
             max_fee=random.choice((_BASE_FEE, _BASE_FEE + 1, 20, 10, 10, 10)) - random.chance(1, 50),
             max_priority_fee=random.below(3),
             access_list=self._access_list() if fork >= Fork.BERLIN and random.chance(1, 4) else (),
@@ -348,7 +354,7 @@ class _Generator:
             message = message._replace(authorizations=tuple(self._authorization() for _ in range(random.between(1, 3))))
         elif to is not None and fork >= Fork.CANCUN and random.chance(1, 8):
             message = message._replace(blobs=(b"\x01" + random.bytes(31),) * random.between(1, 3), max_blob_fee=1)
-        required_gas = max(intrinsic_gas(message, fork), floor_gas(message, fork))
+        required_gas = max(intrinsic_gas(message, fork), floor_gas(message, fork))  # the floor is that of EIP-7623
         spare_gas = random.choice((0, 2_300, 40_000, 300_000, 1_000_000, 1_000_000)) + random.below(2)
         # Subtracting the Boolean sometimes leaves the gas, like the fee above, one below what is required.
         return RandomTransaction(message._replace(gas=required_gas + spare_gas - random.chance(1, 50)), pieces)

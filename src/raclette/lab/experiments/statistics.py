@@ -1,12 +1,13 @@
-"""Standard errors, tolerances and verdicts of experiments, and the seeds of their points.
+"""Statistics that decide whether a simulated value agrees with a published one, or differs by more than chance.
 
-Every tolerance is stated before the comparison, and chance exceeds it once in 16,000 comparisons. That is four standard
-errors where theory gives the variance, and Student's quantile where runs or batches estimate it: 4.4 standard errors
-for 50 batches, 8.5 for 8 runs, 33 for 4. The source's rounding error is added. The intervals come from
-`raclette.lab.report.statistics`.
+An experiment typically takes three steps at each *point*, a combination of its parameters:
 
-A *point* is one combination of an experiment's parameters. A `Row` compares a simulated value with its reference, and
-its `grounds` are the reason for its tolerance.
+1. It estimates a value and its standard error, from independent runs or from *batches*, the parts of one long run.
+2. `sampling_tolerance` gives the deviation that chance exceeds once in 16,000 comparisons. That is 4 standard errors if
+   theory gives the variance, and Student's quantile if it is estimated: 4.4 for 50 batches, 8.5 for 8 runs, 33 for 4.
+3. `compare` or `compare_to_bounds` returns a `Row` of the report, with a verdict. Their arguments `interval` (the error
+   bar), `grounds` (the reason for the tolerance), `trials` (the sample size), `origin` (the kind of reference) and
+   `source` (its citation) are only reported, and do not affect the verdict.
 """
 
 import struct
@@ -31,7 +32,8 @@ _KOLMOGOROV_TERMS = 100
 class StandardError(float):
     """A standard error estimated from a sample, with its degrees of freedom.
 
-    A plain float stands for an error that theory gives. Arithmetic returns plain floats, so scale with `times`.
+    A plain float stands for an error that theory gives, and has infinite degrees of freedom. `error * 2` is a plain
+    float, and would thus get too narrow a tolerance; write `error.times(2)`.
     """
 
     degrees: float
@@ -58,7 +60,7 @@ def confidence_interval(value: float, error: float) -> tuple[float, float]:
 
 
 def share_interval(value: float, error: float, trials: float) -> tuple[float, float]:
-    """Return the 95 % interval of a share of dependent trials with that standard error; it holds for rare hits too."""
+    """Return the 95 % interval of a proportion among correlated trials, given its standard error; valid near 0 too."""
     return interval_ends(estimators.share_with_error(value, error, _degrees(error), trials))
 
 
@@ -68,7 +70,7 @@ def interval_ends(estimate: estimators.Estimate) -> tuple[float, float]:
 
 
 def sampling_tolerance(error: float) -> float:
-    """Return the deviation that chance exceeds once in 16,000 comparisons. Raises ValueError for one run's error."""
+    """Return the deviation that chance exceeds once in 16,000 comparisons. Raises ValueError for a sample of one."""
     return student(_degrees(error), _LEVEL) * error
 
 
@@ -83,13 +85,13 @@ def point_seed(seed: int, *point: float) -> int:
     Different points get independent draws, and a point gets the same draws in any grid.
     """
     for coordinate in point:
-        # Mix in the coordinate's bits. Adding 0.0 turns -0.0 into 0.0.
+        # `draw64` hashes its three integers to 64 bits. Adding 0.0 turns -0.0 into 0.0.
         seed = draw64(seed, len(point), int.from_bytes(struct.pack(">d", coordinate + 0.0), "big"))
-    return seed >> 32
+    return seed >> 32  # the upper 32 bits
 
 
 def binomial_tolerance(probability: float, trials: int) -> float:
-    """Return four standard errors of a frequency, plus four counts for rare events."""
+    """Return four standard errors of a frequency, plus 4 / trials, as the normal approximation fails for rare hits."""
     return (SIGMAS * sqrt(probability * (1 - probability) * trials) + SIGMAS) / trials
 
 
@@ -111,13 +113,14 @@ def ratio_and_error(tops: Sequence[float], bottoms: Sequence[float]) -> tuple[fl
 
 
 def kolmogorov_smirnov(sample: Sequence[float], distribution: Callable[[float], float]) -> tuple[float, float]:
-    """Return the KS statistic and its p-value (Kolmogorov 1933, with the correction of Stephens 1970)."""
+    """Test the sample against a cumulative `distribution`; return the KS statistic and its p-value."""
     ordered = sorted(sample)
     count = len(ordered)
     distance = 0.0
     for index, value in enumerate(ordered):
         expected = distribution(value)
         distance = max(distance, expected - index / count, (index + 1) / count - expected)
+    # Stephens' (1970) correction for finite samples, for use in Kolmogorov's (1933) series.
     scaled = (sqrt(count) + 0.12 + 0.11 / sqrt(count)) * distance
     if scaled < 0.2:
         return distance, 1.0  # the series converges slowly there, and is 1 to twelve digits
@@ -149,7 +152,9 @@ def compare(
 ) -> Row:
     """Return a row that passes if `simulated` is within `tolerance` of the published value and the closed form.
 
-    A printed figure adds its own tolerance and half a unit of its last digit, and the closed form must round to it.
+    `published` is the source's value and `closed_form` our own evaluation of the theory; with neither, the row is
+    UNJUDGED. A `ReferenceValue` overrides `origin` and `source`, and widens the tolerance by its own and by its
+    `rounding`: half a unit of its last printed digit, such as 0.005 for 0.25.
     """
     rounding, value = 0.0, published
     if isinstance(published, ReferenceValue):
@@ -161,6 +166,7 @@ def compare(
     references = [entry for entry in (value, closed_form) if isinstance(entry, (int, float))]
     agrees = all(abs(simulated - reference) <= tolerance for reference in references)
     if rounding and closed_form is not None and isinstance(value, (int, float)):
+        # Our formula must also round to the printed figure. The 1e-9 allows for floating-point error.
         agrees = agrees and abs(closed_form - value) <= rounding * (1 + 1e-9)
     return Row(
         quantity=quantity,
@@ -205,6 +211,7 @@ def compare_to_bounds(
         simulated=simulated,
         low=interval[0],
         high=interval[1],
+        # A row shows only one bound: the lower, if both were checked. The relation "" means "equal to".
         published=at_least if at_least is not None else at_most,
         relation="" if at_least == at_most else "at most" if at_least is None else "at least",
         origin=origin,

@@ -1,7 +1,12 @@
 """The contracts and calls in a scenario's `[workload]`, for the Ethereum ledger `evm`.
 
-`Contract` and `Call` are the TOML tables, which `make_plan` encodes for the simulator. *Sample accounts* are the
-numbered, funded accounts of a simulation. `path` is always the scenario key to name in an error.
+A scenario names contracts, functions and arguments in text, but the simulator needs bytes. `make_plan` resolves the
+names and ABI-encodes the arguments before the run, so that a mistake is reported with its scenario key (`path`).
+For example, the arguments `["sample-3", "5 ether"]` of `transfer(address,uint256)` become the address of sample account
+3 and 5 * 10**18. *Sample accounts* are the numbered, funded accounts of a simulation.
+
+`Contract` and `Call` are the TOML tables; their base `Section` is a strict, frozen pydantic model. Their docstrings and
+descriptions are written for the users' reference of scenario keys, to which "see below" refers.
 """
 
 from collections.abc import Mapping, Sequence
@@ -26,6 +31,7 @@ from raclette.primitives.spelling import accepted_are, parse_hex, parse_number, 
 
 
 def _read_amount(value: Any) -> Any:
+    """Convert a TOML integer or text to wei; text without a unit is in wei. Raises ValueError."""
     try:
         amount = parse_amount(value, unit="wei") if isinstance(value, str) else value
     except ConfigError:
@@ -78,7 +84,7 @@ class Call(Section):
 class Plan:
     """Creation data of the genesis contracts, and one call per transaction."""
 
-    creations: tuple[bytes, ...]
+    creations: tuple[bytes, ...]  # each is init code followed by the constructor's arguments
     calls: tuple[planned_calls.Call, ...]
 
 
@@ -91,7 +97,7 @@ def make_plan(
     """
     if not contracts and not calls:
         return Plan((), ())
-    # Start with the tokens and the exchange that always exist.
+    # Start with the tokens and the exchange that always exist. A scenario's contract of the same name hides one.
     deployed: dict[str, tuple[bytes, Interface]] = {
         name: (address, contract_called(bundled).interface) for name, (address, bundled) in CONTRACTS.items()
     }
@@ -109,7 +115,8 @@ def make_plan(
     calls_by_sender = [
         _encode_call(call, deployed, accounts, f"workload.calls[{index}]") for index, call in enumerate(calls)
     ]
-    # Cycle through the calls. Each entry is (cycle, index of the call); in each cycle a call uses its next sender.
+    # Cycle through the calls, each time with their next senders. A turn is (cycle, index of the call). If A has the
+    # accounts (0, 1) and B has (2,), five turns give A from 0, B from 2, A from 1, B from 2, A from 0.
     turns = [divmod(turn, len(calls)) for turn in range(len(calls) if count is None else count)] if calls else []
     return Plan(
         tuple(creations), tuple(calls_by_sender[index][cycle % len(calls_by_sender[index])] for cycle, index in turns)
@@ -150,6 +157,7 @@ def _encode_call(call: Call, deployed: Deployed, accounts: int, path: str) -> li
         data = interface.call(function.signature, *values)
     except Misuse as error:
         raise ScenarioError(f"{path}.arguments", str(error)) from None
+    # Every call has the same gas limit. `enough_gas` is what the transaction costs before any code runs.
     if (gas := enough_gas(data)) > planned_calls.GAS_PER_CALL:
         message = f"{len(data):,} bytes of data cost {gas:,} gas, and a call has {planned_calls.GAS_PER_CALL:,}"
         raise ScenarioError(f"{path}.arguments", f"{message}; shorten them, or spread them over several calls")
@@ -158,7 +166,7 @@ def _encode_call(call: Call, deployed: Deployed, accounts: int, path: str) -> li
 
 
 def _convert_arguments(abi_types: Sequence[str], arguments: Sequence[Any], deployed: Deployed, path: str) -> list[Any]:
-    """Convert arguments to their ABI types; keep surplus ones, which the encoder rejects."""
+    """Convert arguments to their ABI types; keep surplus ones, so that the encoder reports the wrong count."""
     pairs = enumerate(zip(abi_types, arguments, strict=False))
     converted = [_convert_argument(kind, value, deployed, f"{path}[{index}]") for index, (kind, value) in pairs]
     return [*converted, *arguments[len(converted) :]]
@@ -170,12 +178,13 @@ def _convert_argument(abi_type: str, argument: Any, deployed: Deployed, path: st
         item_type = abi_type[: abi_type.rindex("[")]
         return [_convert_argument(item_type, item, deployed, f"{path}[{index}]") for index, item in enumerate(argument)]
     if not isinstance(argument, str) or abi_type == "string":
-        return argument
+        return argument  # the encoder checks its type
     try:
         if abi_type == "address":
             return _resolve_address(argument, deployed)
         if abi_type.startswith("bytes"):
             return parse_hex(argument)
+        # Text for any other type is read as a plain integer, or else as an amount such as "1.5 ether".
         number = parse_number(argument)
         return number if isinstance(number, int) else parse_amount(argument, unit="wei")
     except (ConfigError, DecodeError, ValueError) as error:

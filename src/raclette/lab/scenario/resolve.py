@@ -1,9 +1,15 @@
 """Resolution of a scenario's random choices (hash power, stake, liars, faults), for simulator and testbed alike.
 
-*Liars* are Byzantine nodes, and a *lie* is their behaviour. They are *beyond* if they exceed what the protocol
-tolerates. *Voters* are the nodes that vote or mine; the observers come after them. Voting power is hash power if the
-protocol `seals` (uses proof of work), and otherwise stake or *seats*, the integer weights of validators. Each of
-`scenario.changes` starts a *term* with a new validator set. The *testbed* runs a scenario on real processes.
+A scenario may say only that "20%" of the nodes are Byzantine. `resolve` picks the actual nodes from a seed, so that the
+simulator and the *testbed* (real processes) run the same case. It first divides the voting power, since such shares
+refer to it. It then picks liars and faults, and notes whether the liars exceed the protocol's fault bound.
+
+- *Liars* are Byzantine nodes. Each `[[liars]]` table is a *group* with one behaviour.
+- *Voters* are the nodes that vote or mine; the observers have the highest node numbers.
+- *Voting power* is stake where that weighs votes, else hash power if the protocol `seals` (mines), else *seats*: the
+  integer weights of validators.
+- Each of `scenario.changes` starts a *term* with a new validator set.
+- A `path` is the scenario key to name in an error, such as "liars[0].nodes".
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -117,8 +123,8 @@ def _consensus_config(scenario: Scenario) -> SimConfig:
         nodes=scenario.nodes,
         observers=scenario.observers,
         parameters=scenario.protocol.parameters,
-        # Node i votes with account i. Malicious clients (`mischief`) add accounts after the workload's, which may thus
-        # belong to voters. More of them than there are nodes cannot affect the voting power.
+        # Node i's stake is the balance of genesis account i. `mischief` (malicious clients) appends funded accounts,
+        # which may thus give voters stake. Accounts past the last node cannot, hence the cap.
         workload=Workload(mischief=min(scenario.workload.mischief, scenario.nodes)),
         real_keys=scenario.machine.real_keys,
         changes=tuple(entry.change for entry in scenario.changes),
@@ -133,7 +139,7 @@ def _voting_power(scenario: Scenario, seed: int, power: tuple[int, ...], stake: 
     config = replace(_consensus_config(scenario), seed=seed, hash_shares=power, accounts=len(stake), balances=balances)
     try:
         return voting_power(config)
-    except ConfigError:  # invalid parameters, which `check_parameters` reports with their keys
+    except ConfigError:  # invalid parameters: go on with a stand-in, as `check_parameters` reports them by key
         return VotingPower(amounts=power)
 
 
@@ -153,7 +159,7 @@ def _empty_shares(
     scenario: Scenario, liar_groups: list[tuple[int, ...]], faults: tuple[FaultPlan, ...]
 ) -> dict[str, int]:
     """Return the shares of liars and faults that select no node, by their keys."""
-    planned = {plan.path for plan in faults}
+    planned = {plan.path for plan in faults}  # a fault that selects no node has no plan
     empty = {f"liars[{i}]": group.nodes for i, group in enumerate(scenario.liars) if not liar_groups[i]}
     for index, fault in enumerate(scenario.faults):
         if (path := f"faults[{index}]") not in planned:
@@ -174,7 +180,7 @@ def _seats_by_term(scenario: Scenario) -> list[Mapping[int, int]]:
 
 
 def _resolve_race(scenario: Scenario, seed: int) -> Resolved:
-    """Resolve instant fidelity: a mining race without random choices, whose only liar is the attacking pool, node 0."""
+    """Resolve `fidelity = "instant"`: a mining race of one attacking pool, node 0. Nothing is drawn."""
     attacker = scenario.attacker
     pool, *honest_groups = attacker.powers
     power = (pool, *(each for each in honest_groups if each))
@@ -184,7 +190,7 @@ def _resolve_race(scenario: Scenario, seed: int) -> Resolved:
 
 
 def refuse_excess_liars(resolved: Resolved) -> None:
-    """Raise ScenarioError if the liars exceed the protocol's bound and the scenario does not allow that by `beyond`.
+    """Raise ScenarioError if the liars exceed the protocol's bound and the flag `scenario.beyond` is not set.
 
     If they exceed it only because stakes or seats are unequal, the run goes ahead and its report says so. This keeps
     scenarios valid that releases up to 0.21 accept.
@@ -207,7 +213,7 @@ def _is_tolerated_with_equal_votes(resolved: Resolved) -> bool:
 
 
 def _choose_liars(scenario: Scenario, seed: int, power: tuple[int, ...]) -> list[tuple[int, ...]]:
-    """Return the nodes of each group of liars; groups are disjoint."""
+    """Return the nodes of each group of liars, given each node's voting `power`; groups are disjoint."""
     voters = scenario.nodes - scenario.observers
     uses_mining = find_protocol(scenario.protocol.name).seals
     taken: set[int] = set()
@@ -217,6 +223,7 @@ def _choose_liars(scenario: Scenario, seed: int, power: tuple[int, ...]) -> list
         if group.power is not None and not uses_mining:
             raise ScenarioError(f"{path}.power", f"does not apply to {scenario.protocol.name!r}, which has no mining")
         is_explicit = isinstance(group.nodes, (tuple, str))  # node numbers or a name, as opposed to a count or share
+        # A count or share is drawn from the voters that earlier groups left, and a share refers to their total power.
         eligible = range(scenario.nodes) if is_explicit else [node for node in range(voters) if node not in taken]
         random = Random(seed, STREAM_LIARS << 32 | index)  # a separate stream for each group
         nodes = choose(
@@ -235,7 +242,7 @@ def _choose_liars(scenario: Scenario, seed: int, power: tuple[int, ...]) -> list
 def _liar_spec(group: Liars, protocol: str, path: str) -> LiarSpec:
     """Return the group's behaviour, with each parameter converted to the unit in its name (as in `delay_ms`)."""
     try:
-        kind = find_liar(group.kind, protocol, path="")
+        kind = find_liar(group.kind, protocol, path="")  # without a path, an error reads ": message"
     except ConfigError as error:
         raise ScenarioError(f"{path}.kind", str(error).removeprefix(": ")) from None
     values: dict[str, Any] = {}
@@ -254,7 +261,7 @@ def _liar_spec(group: Liars, protocol: str, path: str) -> LiarSpec:
 
 
 def _convert_parameter(known: Mapping[str, Any], key: str, value: Any) -> tuple[str, Any]:
-    """Convert a value with a unit: delay = "300ms" gives ("delay_ms", 300). Raises ValueError."""
+    """Convert delay = "300ms" to ("delay_ms", 300) if only the latter name is `known`. Raises ValueError."""
     if key not in known and f"{key}_ppm" in known:
         return f"{key}_ppm", parse_share(value)
     for suffix, unit in _UNITS.items():

@@ -1,7 +1,11 @@
 """Process faults: crashes, joins, restores, moves, old machines, pauses, slow processors and churn.
 
-Each class implements `contract.Fault` for the simulator: it begins at `at` and ends after `lasting` (virtual ns).
-`on_processes` says whether it can also be applied to real processes. `involved` has the indexes of its nodes.
+Each class implements `contract.Fault`: the simulator calls `begin` at `at`, and `end` after `lasting` (virtual ns; 0
+means never). `on_processes` says whether the fault also works on real processes; `involved` has its nodes' indexes.
+
+The `world` is the simulated network. It has a *host* for each node, which outlives crashes and holds the database
+(`store`). Faults may overlap: a node runs again only when each `world.crash` has had its `world.restart`.
+`world.note` merely writes to the event log.
 
 A validator's *voting record* is its stored votes, which keep it from contradicting itself. A node that knows it has
 lost them stops signing, until a validator change *renews* it or its operator *waives* that protection (spec/terms.md).
@@ -103,7 +107,7 @@ class Restore:
 
     @property
     def random(self) -> bytes:
-        """The bytes that stand for the host's randomness: they differ for each loss."""
+        """A stand-in for the random bytes from which `mark_lost` derives a salt that identifies this loss."""
         return digest_of("raclette/sim/restore", self.node, self.at)
 
     def begin(self, world: World) -> None:
@@ -114,8 +118,9 @@ class Restore:
             # `belongs` selects the rows that a backup contains.
             store.write(Batch(*((table, key, value) for table, key, value in rows if belongs(table, key))))
         mark_lost(store, self.random)
-        store.sync()
-        with host.changing_machine():  # on exit, `host.store` is that of the machine that now runs
+        store.sync()  # with `crash_model`, a crash could otherwise lose these writes
+        # On exit, this sets `host.store` to the newest machine, unless an `OldMachine` fault is active.
+        with host.changing_machine():
             host.machines.append(store)
         world.note(self.node, "restore", {"wiped": self.wipe})
 
@@ -146,7 +151,7 @@ class SignAgain:
     def end(self, world: World) -> None:
         host = world.hosts[self.node]
         if isinstance(host.node, Node) and not host.store.full:
-            stopped = Node(host.node.config, host.store)
+            stopped = Node(host.node.config, host.store)  # never started; it only serves to read the database
             if stopped.record.salt:  # set only if the voting record is marked as lost
                 waive(host.store, stopped.view.terms())
                 world.note(self.node, "sign-again", {})
@@ -206,7 +211,7 @@ class OldMachine:
         self._reboot(world, world.hosts[self.node].returned.remove)
 
     def _reboot(self, world: World, change: Callable[[tuple[int, int]], None]) -> None:
-        """Restart the node after `change` has added this fault to the host's returned machines, or removed it."""
+        """Restart the node after `change` has edited `host.returned`, the (at, machine) of each active `OldMachine`."""
         world.crash(self.node, "clean")
         with world.hosts[self.node].changing_machine():
             change((self.at, self.machine))
@@ -232,7 +237,7 @@ class Pause:
         world.hosts[self.node].pause(world.kernel.now + self.lasting)
 
     def end(self, world: World) -> None:
-        world.note(self.node, "resume", {})
+        world.note(self.node, "resume", {})  # the host resumes by itself, at the time given to `pause`
 
 
 @dataclass(frozen=True, slots=True)
@@ -284,7 +289,7 @@ class SlowProcessor:
         world.hosts[self.node].slow_down(self.times)
 
     def end(self, world: World) -> None:
-        world.hosts[self.node].slow_down(self.times, over=True)
+        world.hosts[self.node].slow_down(self.times, over=True)  # removes this factor
 
 
 @dataclass(frozen=True, slots=True)
@@ -311,9 +316,11 @@ class Churn:
         node, now, until = nodes[turn % len(nodes)], world.kernel.now, self.at + self.lasting
         world.crash(node, "clean")
         restart_at = min(until, now + max(1, self.away_ns))
+        # Events with equal time, kind and node run in the order of planning, so the restart precedes the next stop.
+        # `turn` represents the event in the run's hash, and None is the callback's unused argument.
         world.plan(restart_at, Kind.FAULT, node, turn, lambda _: world.restart(node), None)
         if restart_at < until:
             world.plan(restart_at, Kind.FAULT, node, turn + 1, lambda _: self._leave(world, turn + 1), None)
 
     def end(self, world: World) -> None:
-        """Do nothing: the last node has already restarted."""
+        """Do nothing: `_leave` schedules the last restart."""

@@ -1,12 +1,14 @@
 """Schedules of the tactic `forks`: the faults (*steps*) of a simulated run that tries to make a BFT protocol fork.
 
-A schedule is drawn from a seed (`draw`) or read from JSON, and a failing one is shrunk through `simpler`. Rounds count
-from 1, also where the protocol takes them from the clock.
+The idea is to let one replica finalise a block (the *decision*), cut it off, and see whether the others can be led to
+finalise a conflicting one. This module only describes and validates such runs. A schedule is drawn from a seed or read
+from JSON. Rounds count from 1, also where the protocol takes them from the clock.
 
 - A *place* is a replica's index, and its *seats* (`weights`) are its voting weight.
-- A *word* is a signed message, and a *phase* the name of a message class, such as "prevote".
-- The *liar* is the Byzantine replica. By default it sends *copies*: each honest word but proposals, signed by itself.
-- At the *decision*, one replica finalises a block and is cut off; see `ForkSchedule`.
+- A *word* is a signed message of a round; other messages may carry it as proof.
+- A *phase* is a kind of message, such as "prevote".
+- The *liar* is the Byzantine replica. By default it supports every side: for each honest word except proposals, it
+  signs the same content with its own key and sends this *copy*. `Propose`, `Say` and `Silence` change what it sends.
 """
 
 import json
@@ -60,9 +62,9 @@ def committee_of(protocol: str, nodes: int, weights: Sequence[int]) -> Committee
 class Delay:
     """A delay of one phase of a round, and of all messages that carry its words, on the way to the `places`.
 
-    They arrive `ms` milliseconds into the round `until`, or at the DECISION, or never (FOREVER). With `senders`, only
-    messages of these replicas are delayed. With `timer`, the delay ends just after a timer of that name, which one of
-    the places has set in the round, is due.
+    They arrive `ms` milliseconds into the round `until`, which may also be DECISION or FOREVER. Empty `senders` means
+    all senders. If one of the places sets a timer named `timer` in the round, the delay ends just after it is due.
+    For example, `Delay(2, "prevote", (0,), until=3)` keeps the prevotes of round 2 from replica 0 until round 3.
     """
 
     round: int
@@ -166,7 +168,7 @@ STEPS: Mapping[str, type[Step]] = {
 
 
 def phases_of(step: Step) -> tuple[str, ...]:
-    """Return the phases that a step names."""
+    """Return the phases that a step names; of a `Propose`, only those in `also`."""
     if isinstance(step, Silence) and not step.phase:
         return ()
     return step.also if isinstance(step, Propose) else (step.phase,)
@@ -180,26 +182,29 @@ class ForkSchedule(Schedule):
     vote for its branch arrives any more; with `hides`, no message that reports such votes either. Delays of later
     rounds have no effect, unless they name senders. A `brief` run saves time: if it was long, it does not check
     progress after healing.
+
+    The base class reads JSON, and then calls `check` with the `path` to name in errors. A failing schedule is shrunk by
+    dropping steps and by trying the variants from `simpler`.
     """
 
     protocol: str
     seed: int
     rounds: int
     decides: int = 1
-    liar: int = NO_LIAR
+    liar: int = NO_LIAR  # its place
     hides: bool = False
     # The metadata gives the JSON codec the step classes by name.
     steps: tuple[Step, ...] = field(default=(), metadata={codec.FAMILY: STEPS})
     nodes: int = NODES
-    weights: tuple[int, ...] = ()
+    weights: tuple[int, ...] = ()  # seats by place; empty for one each
     # Free text that heads the description.
     about: str = ""
     brief: bool = False
-    parts_field = "steps"
+    parts_field = "steps"  # tells the base class which field's items shrinking may drop
 
     @property
     def places(self) -> int:
-        return self.nodes
+        return self.nodes  # a count, unlike the `places` of a step
 
     @property
     def lies(self) -> Mapping[int, str]:
@@ -215,6 +220,7 @@ class ForkSchedule(Schedule):
             yield replace(self, decides=self.decides - 1)
         if self.rounds > 1:
             yield replace(self, rounds=self.rounds - 1)
+        # Remove one place from one step, but never its last.
         yield from self.with_one_simpler(
             lambda step: (replace(step, places=fewer) for fewer in with_one_removed(step.places) if fewer)
         )
@@ -254,7 +260,8 @@ class ForkSchedule(Schedule):
                 f"{path}: the step names an unknown replica; use replica numbers from 0 to {self.nodes - 1}"
             )
         if isinstance(step, Restart) and step.round == DECISION:
-            return
+            return  # such a restart ignores its phase
+        # The liar can send any of the declared `messages`. Other steps must name a kind that is a step of a round.
         phases = list(messages) if isinstance(step, Propose | Say) else [*find_adapter(self.protocol).phases]
         for phase in phases_of(step):
             if phase not in phases:
@@ -279,6 +286,7 @@ class ForkSchedule(Schedule):
                     f"{path}: this step sends a message from the liar (the Byzantine replica), but the schedule has no "
                     "liar; set the key `liar` to a replica's number"
                 )
+            # A `Say` must give exactly the message's fields, except that a word's round defaults to that of the step.
             optional = {"round"} if issubclass(messages[step.phase], Word) else set()
             fields = [name for name in encoded_field_names(messages[step.phase]) if name not in optional]
             if set(step.fields) - optional != set(fields):

@@ -1,8 +1,9 @@
 """Fixtures of the tactic `undo`: a node with a scripted engine, its genesis, transactions and a block builder.
 
-That tactic is the randomised test of reorganisations. A script replaces the node's consensus engine, so that the test
-decides which blocks the node adopts and finalises. The *ledger*, which executes transactions, and the rest of the node
-are real.
+That tactic is the randomised test of reorganisations, so it must decide which blocks a node adopts and finalises.
+`NodeSubject` therefore replaces the consensus engine by a script; the *ledger*, which executes transactions, and the
+rest of the node are real. `fixture_of` supplies a genesis and conflicting transactions, and `builder_of` a separate
+chain on which the test builds competing branches from them.
 """
 
 from collections.abc import Sequence
@@ -78,9 +79,10 @@ def fixture_of(ledger: str, narrow: bool, moving: bool) -> Fixture:
     """
     ids = [bytes((0xA0, number)) * (NODE_ID_BYTES // 2) for number in range(4)]
     load = Workload(count=WORKLOAD_SIZE, mischief=ATTACK_ACCOUNT_SETS)  # `mischief` makes genesis fund those sets
-    # Take a protocol whose blocks need only a nonce, since it restricts headers least. Its engine never runs here.
+    # Take a protocol whose blocks need only a nonce (it declares a `draft`), since it restricts headers least.
     protocol = next(name for name in PROTOCOLS if PROTOCOLS[name].declared.draft is not None)
     genesis = make_genesis(SimConfig(protocol=protocol, ledger=ledger, accounts=ACCOUNTS, workload=load), ids)
+    # Register node i as the validator of paying account i.
     genesis = replace(genesis, alloc=with_nodes(genesis.alloc, ids[:ACCOUNTS]))
     if moving:
         genesis = _with_moving_fee(genesis)
@@ -97,7 +99,7 @@ def fixture_of(ledger: str, narrow: bool, moving: bool) -> Fixture:
         try:
             clients.append(decode(raw))
         except Refused:
-            continue
+            continue  # a transaction that does not even decode cannot be put into a block
     return Fixture(genesis, first, state, tuple(clients), decode)
 
 
@@ -116,6 +118,7 @@ def _raw_transactions(genesis: Genesis) -> list[bytes]:
     workloads: list[Sequence[bytes]] = []
     parameters = {key: value for key, value in genesis.ledger_parameters.items() if key != MOVING_FEE_KEY}
     for number, price in enumerate(PRICES):
+        # `sample_transactions` takes its fees from a genesis, so give it a copy with a fixed base fee at this price.
         # With a moving base fee, the prices are about 7/9, 10/9 and 111 times its first value.
         priced_genesis = replace(genesis, base_fee=price + price * genesis.base_fee // 9, ledger_parameters=parameters)
         workloads.append(
@@ -125,6 +128,7 @@ def _raw_transactions(genesis: Genesis) -> list[bytes]:
         )
     raws = [raw for row in zip(*workloads, strict=True) for raw in row]
     for index, attack in enumerate(attacks_of(genesis.ledger)):
+        # An attack generates a malicious client's transactions. The attacks use the sets of accounts in rotation.
         accounts = AttackAccounts(index % ATTACK_ACCOUNT_SETS, ACCOUNTS, genesis.chain_id)
         raws += [attempt.raw for attempt in attack(accounts, Random(index))]
     # An empty transfer to the validator registry removes the sender's node from it.
@@ -137,7 +141,8 @@ def _raw_transactions(genesis: Genesis) -> list[bytes]:
 class _ScriptedEngine:
     """Engine substitute that returns scripted effects when a block arrives.
 
-    `next_effects` are the effects to return for the next block; `refused` is the error of the last invalid block.
+    *Effects* are an engine's orders to its node, such as `Adopt`. `next_effects` are returned once, for the next block,
+    even if it is invalid; `refused` then holds the error. Everything but `handle` is delegated to the real engine.
     """
 
     def __init__(self, engine: Engine, chain: Chain) -> None:
@@ -152,7 +157,7 @@ class _ScriptedEngine:
         if not isinstance(event, BlockReceived):
             return ()
         try:
-            self._chain.check(event.block)
+            self._chain.check(event.block)  # also executes the block and adds it to the block tree
         except InvalidBlock as refused:
             self.refused = refused
         effects, self.next_effects = self.next_effects, ()
@@ -162,11 +167,11 @@ class _ScriptedEngine:
 class NodeSubject:
     """The node under test, with the interface `exams.ledger.equivalence.Subject`. Reuse a `store` to restart it."""
 
-    # Acknowledged transactions must survive a restart.
+    # Tells the test that transactions which this node has acknowledged must survive a restart.
     delivers = True
 
     def __init__(self, fixture: Fixture, limits: ChainLimits, pool: MempoolLimits, store: MemoryStore) -> None:
-        signatures = IdealSignatures(b"undo")
+        signatures = IdealSignatures(b"undo")  # simulated signatures
         config = node_config(
             genesis=fixture.genesis,
             signer=signatures.signer(bytes((0xA0, 0)) * (NODE_ID_BYTES // 2)),
@@ -187,7 +192,7 @@ class NodeSubject:
         self.chain, self.pool, self.ledger = self.node.chain, self.node.mempool, self.node.ledger
         self._script = _ScriptedEngine(self.node.engine, self.chain)
         self.node.engine = cast(Engine, self._script)
-        self._now = fixture.genesis.timestamp * SECOND
+        self._now = fixture.genesis.timestamp * SECOND  # virtual ns; each later input advances it
         self.node.handle(NodeStarted(self._now))
         self.node.handle(Connected(self._now, PEER))
 
@@ -203,7 +208,7 @@ class NodeSubject:
     def sweep(self) -> None:
         """Let one interval of the mempool's periodic sweep pass."""
         self._now += SWEEP_INTERVAL
-        self.node.handle(Fired(self._now, f"{OWNER}/sweep"))
+        self.node.handle(Fired(self._now, f"{OWNER}/sweep"))  # the name of the mempool's timer
 
     def offer(self, block: Block) -> None:
         """Give the node a block without adopting it. Raises InvalidBlock."""
@@ -237,6 +242,7 @@ class NodeSubject:
 def builder_of(fixture: Fixture, limits: ChainLimits, *, pays: bool = True) -> Builder:
     """Return a builder of blocks for nodes with these limits. Unless it `pays`, blocks have no reward."""
 
+    # `candidates` stands in for a mempool: through it, the builder supplies each block's transactions.
     def open_chain(candidates: Candidates) -> Chain:
         return Chain.open(
             MemoryStore(),
@@ -252,12 +258,12 @@ def builder_of(fixture: Fixture, limits: ChainLimits, *, pays: bool = True) -> B
     return Builder(open_chain)
 
 
-# Engines that tell the reward of a block, by the hash of genesis.
+# Engines that tell the reward of a block, by the hash of genesis. `hunt.trial` clears this cache.
 ENGINES: dict[bytes, Engine] = {}
 
 
 def _reward_engine(fixture: Fixture) -> Engine:
-    """Return a cached engine that computes block rewards."""
+    """Return the engine of a spare node, so that built blocks pay the reward that the node under test expects."""
     engine = ENGINES.get(fixture.first.hash)
     if engine is None:
         engine = ENGINES[fixture.first.hash] = NodeSubject(

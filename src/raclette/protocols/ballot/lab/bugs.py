@@ -4,10 +4,14 @@ A *mutant* is the real code with one bug, which shows whether the simulator's ch
 `Swap(owner, attribute, value)` monkey-patches one function, and one of the checkers in `invariants` must then fire.
 `source` says where the bug or its rule is described: in `lab.mutants.catalogue`, or as BAL-n in spec/ballot.md.
 
-The replacements keep the engine's signatures: `register` has the voters' weights, and `fault_bound`
-is the tolerated Byzantine share. A *candidate* is a block that stands for election. A node *admits* only a limited
-number of candidates; votes can admit more, at the cost of their voters' weight. A *confirmation* is a vote in the
-second phase of a two-phase election.
+In `ballot`, miners propose *candidate* blocks, and voters elect one for each height by weight, in as many rounds as it
+takes. The votes form its *certificate*. In a two-phase election, votes of the second phase are *confirmations*. Against
+floods, a node *admits* only a limited number of candidates. Votes can admit more, but each voter pays for that from an
+allowance per height that equals its weight.
+
+Each replacement keeps the signature of its original, hence the unused arguments, and `self` for a method. `votes` maps
+voters to their votes. `register` has the voters' `weights` and their number, `size`. `quorum` and `fault_bound` (the
+tolerated Byzantine share) are fractions `part` / `whole`; `is_exceeded(a, b)` says whether a / b is greater.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -71,13 +75,13 @@ def _turnout_by_voter_count(self: Register, voters: Iterable[bytes], quorum: Fra
 
 
 def _none_locked(votes: Votes, register: Register, fault_bound: Fraction, blank: bytes) -> bytes | None:
-    """Let no confirmations of the previous round bind the voter (breaks BAL-50)."""
+    """Report no locked candidate, so that the voter ignores the previous round's confirmations (breaks BAL-50)."""
     return None
 
 
 def _rank_by_height(entry: Entry) -> tuple[int, bytes]:
     """Rank a branch by height, with ties to the lower hash (breaks BAL-29)."""
-    return entry.number, bytes(255 - byte for byte in entry.hash)
+    return entry.number, bytes(255 - byte for byte in entry.hash)  # inverted, since the highest rank wins
 
 
 def _copy_no_vote(votes: Votes, register: Register, quorum: Fraction, fault_bound: Fraction) -> bytes | None:
@@ -96,7 +100,7 @@ def _no_leader(register: Register, parent: bytes, round_number: int) -> bytes | 
 
 def _copy_any_vote(votes: Votes, register: Register, quorum: Fraction, fault_bound: Fraction) -> bytes | None:
     """Copy a vote of the round however little weight it has (breaks BAL-56)."""
-    return min(support(votes, register), default=None)
+    return min(support(votes, register), default=None)  # the lowest hash that any registered voter voted for
 
 
 def _any_depth(self: Admission, parent: Header) -> bool:
@@ -105,18 +109,19 @@ def _any_depth(self: Admission, parent: Header) -> bool:
 
 
 def _decided_in_tree(self: Admission, parent: Header) -> bool:
-    """Ask only the block tree, which lacks the head's ancestors after a restart (breaks BAL-40)."""
+    """Seek an elected child of `parent` only in the tree, which lacks old blocks after a restart (breaks BAL-40)."""
     return self._tree.is_decided(parent.hash)
 
 
 def _voters_at_any_height(self: polls.Polls, header: Header) -> list[bytes]:
     """Let buffered votes admit a candidate even if they name another height (breaks BAL-58)."""
+    # `_waiting` buffers the votes that arrived before their candidate.
     return [buffered.vote.voter for buffered in self._waiting.values() if buffered.vote.block_hash == header.hash]
 
 
 def _charge_nothing(self: Admission, height: int, voters: Sequence[bytes]) -> dict[bytes, int]:
     """Charge the voters none of their weight for admitting a candidate (breaks BAL-58)."""
-    return dict.fromkeys(voters, 0)
+    return dict.fromkeys(voters, 0)  # not {}, which would mean that they cannot pay
 
 
 _original_certify = BallotTree.certify  # saved before it is patched
@@ -128,6 +133,8 @@ def _first_certificate_only(self: BallotTree, header: Header, weight: int) -> No
         _original_certify(self, header, weight)
 
 
+# The positional arguments are id (P4b is a variant of P4), protocol and title. A function is swapped in the
+# modules that call it, since each has imported its own reference: hence the two swaps of `tally`.
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "P4",

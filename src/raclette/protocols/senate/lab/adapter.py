@@ -41,7 +41,7 @@ _SHARES: Mapping[int, tuple[int, ...]] = {
 }
 # Full timeouts within which a healed world must settle; up to one round in four has a Byzantine leader.
 ROUNDS_TO_SETTLE = 16
-CALM_BLOCKS = 3  # blocks that `finish` requires
+CALM_BLOCKS = 3  # blocks that `finish` requires after a world has settled
 ROUND_HOPS = 12  # length of a lost round on a slow network: six votes of two hops each (SENATE-35)
 # Hops from a payment to its final block, without the window: six messages, and two to spare.
 DECISION_HOPS = 8
@@ -63,13 +63,18 @@ ODD_VALUES: Mapping[str, Sequence[Any]] = {
 
 
 def shares(nodes: int) -> tuple[int, ...]:
-    """Return the stakes by place."""
+    """Return the relative stakes by place; for a size that `_SHARES` lacks, two of 5 and the others of 1 to 3."""
     listed = _SHARES.get(nodes)
     return listed if listed is not None else tuple(5 if place < 2 else 1 + place % 3 for place in range(nodes))
 
 
 class Senate(Adapter):
-    """The hunt's adapter for `senate`."""
+    """The hunt's adapter for `senate`.
+
+    For each world, the hunt calls `draw_parameters`, whose result is `drawn` in other methods, and then `parameters`.
+    The base class builds the engines with `_roll`. It also supplies `followers`, the replicas that must settle, and
+    `unsettled`, a description of what they lack.
+    """
 
     protocol = "senate"
     # The kinds of messages that the network may lose selectively; `phases` are those that belong to a round.
@@ -104,6 +109,7 @@ class Senate(Adapter):
             "round_timeout_cap_ms": timeout * random.choice((1, 4)),
             "entry_window_ms": random.choice((1, 20, timeout // 8, timeout // 2)),
             "idle_interval_ms": random.choice((0, 0, 0, 500)),
+            # "multinomial" draws every seat; "residual" gives each holder its quota, rounded down, and draws the rest.
             "seat_draw": random.choice(("residual", "residual", "multinomial")),
             "leader_order": "stake",
         }
@@ -123,23 +129,24 @@ class Senate(Adapter):
         return drawn
 
     def suits_calm(self, drawn: Mapping[str, Any]) -> bool:
-        """Return whether a fault-free run loses no round. With a shorter window, leaders miss better tickets."""
+        """Return whether the window is long enough for all tickets to arrive, so a fault-free run loses no round."""
         return int(drawn["entry_window_ms"]) >= CALM_WINDOW_MS
 
     def plan(self, schedule: EngineSchedule) -> EngineSchedule:
-        """Sometimes turn the drawn schedule of faults into an attack with a split stake."""
+        """Sometimes add an attack in which a liar splits its stake over many node ids, to try to lead more rounds."""
         return planned(schedule, Random(schedule.seed, _STREAM_PLAN))
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
         """Return the engine's parameters, and set the validator registry (`_roll`) with each node's stake.
 
-        `plan` may have added two keys, by which one place shares its stake equally with invented node ids.
+        `plan` may have added two keys that are not for the engine: the replica `SPLIT_PLACE` (-1: none) shares its
+        stake equally with `SPLIT_IDS` invented node ids, which run no engine.
         """
         parameters = dict(drawn)
         split_place, extra_ids = parameters.pop(SPLIT_PLACE, -1), parameters.pop(SPLIT_IDS, 0)
         roll: list[Member] = []
         for place, (own_id, share) in enumerate(zip(ids, shares(len(ids)), strict=True)):
-            # An invented id repeats two arbitrary bytes. A node's account is the first 20 bytes of its id.
+            # An invented id has 32 bytes. A node's account is the first 20 bytes of its id.
             nodes = [
                 own_id,
                 *((0xC000 + number).to_bytes(2) * 16 for number in range(extra_ids) if place == split_place),
@@ -180,7 +187,7 @@ class Senate(Adapter):
         return f"{replica.name} round {replica.engine.status()['round']} final {replica.height}"
 
     def promised(self, conditions: Conditions, random: Random) -> Conditions:
-        """Limit the conditions to those with a latency bound: only `residual` seats bound offline leaders' turns."""
+        """Adjust a latency test so that `latency_max_ms` holds: only `residual` seats bound offline leaders' turns."""
         return replace(conditions, parameters={**conditions.parameters, "seat_draw": "residual"})
 
     def latency_max_ms(self, conditions: Conditions) -> int:
@@ -192,19 +199,20 @@ class Senate(Adapter):
         """
         stakes, drawn = shares(conditions.nodes), conditions.parameters
         largest = max(stake for place, stake in enumerate(stakes) if place not in conditions.offline)
-        lost_rounds = sum(-(-stakes[place] // largest) for place in conditions.offline)  # each quotient rounds up
+        # An offline holder leads up to ceil(its stake / largest) rounds. The timeouts sum to 1 + 2 + 4 + ... units.
+        lost_rounds = sum(-(-stakes[place] // largest) for place in conditions.offline)
         hops_ms = (DECISION_HOPS + lost_rounds * ROUND_HOPS) * conditions.hop_ms
         return 2 * (hops_ms + int(drawn["entry_window_ms"]) + self.unit_ms(drawn) * ((1 << lost_rounds) - 1))
 
     def patience_ms(self, world: EngineWorld) -> int:
-        """Return the time within which a healed world must settle."""
+        """Return the time within which a healed world must settle: rounds at the longest timeout, plus a margin."""
         cap: int = world.parameters["round_timeout_cap_ms"]
         return ROUNDS_TO_SETTLE * cap + 2_000
 
     def finish(self, world: EngineWorld) -> None:
         """Check that a few more blocks are decided without faults."""
         for step in range(CALM_BLOCKS):
-            world.submit(b"calm %d" % step)
+            world.submit(b"calm %d" % step)  # a new transaction; `have_all` is true once all followers executed it
             if not world.run_until(lambda: world.have_all(self.followers(world)), self.patience_ms(world)):
                 raise Violation("liveness", f"without faults: {self.unsettled(world)}")
 

@@ -1,9 +1,12 @@
 """Experiment: fairness of FruitChains, by an attacker's rewards in every long segment of the chain.
 
-Rewards go to *fruits*: easy proofs of work, q for each block. A fruit *hangs from* (points to) a block that is kappa
-deep, and must be included within a *window* of R kappa blocks after that one (R = 17). By Pass and Shi 2017, honest
-miners with the share phi get at least (1 - delta) phi of every *segment* of T0 = 5 * 2 q R kappa / delta consecutive
-fruits, so a minority gains at most the factor 1 + 3 delta. The rules are those of `protocols.hybrid.fruits`.
+Where blocks earn the rewards, a selfish miner gains by orphaning honest blocks. FruitChains instead rewards *fruits*:
+easy proofs of work (q per block on average), which a later block can include again if theirs is orphaned. A fruit
+*hangs from* (points to) the block kappa below the head, and expires after a *window* of R kappa blocks from that one.
+
+By Pass and Shi 2017 (R = 17), honest miners with the share phi get at least (1 - delta) phi of every *segment* of
+T0 = 5 * 2 q R kappa / delta consecutive fruits, so a minority gains at most the factor 1 + 3 delta. We test that on a
+compiled model of the rules in `protocols.hybrid.fruits`.
 
 The attacker has the share alpha of the hash power, and in a tie the share gamma of honest miners builds on its block.
 It mines selfishly (Eyal and Sirer), hoards fruits, censors honest fruits, or does all three. The worst segment is
@@ -47,12 +50,12 @@ _SPARE_SIGMAS = 10
 
 
 class Chain(NamedTuple):
-    """Chain rules: fruits per block, their depth and window in blocks, and a segment's length in fruits."""
+    """The parameters of a simulated chain."""
 
-    fruits: int
-    depth: int
-    window: int
-    segment: int
+    fruits: int  # q
+    depth: int  # kappa, in blocks
+    window: int  # R kappa, in blocks
+    segment: int  # T0, in fruits
 
     @classmethod
     def of(cls, fruits: int, depth: int, recency: int, delta: float) -> "Chain":
@@ -70,7 +73,7 @@ class Attack(NamedTuple):
 
 
 class AttackerShares(NamedTuple):
-    """The attacker's shares of blocks and fruits with standard errors, and its highest share in a segment."""
+    """The attacker's (share, standard error) of blocks and of fruits, and its highest share of a segment's fruits."""
 
     blocks: tuple[float, float]
     fruits: tuple[float, float]
@@ -94,7 +97,7 @@ def simulate(
     finds = chain.segment * segments  # proofs of work; each is a fruit, and some are blocks too
     blocks = ceil(finds / chain.fruits + _SPARE_SIGMAS * sqrt(finds / chain.fruits)) + _SPARE_SIGMAS
     # The arrays in which `grow` simulates: counters, honest fruits, the attacker's fruits, the two competing branches,
-    # and the resulting chain. Its module names their columns.
+    # and the resulting chain. Only the last is read here: row 0 is genesis, and `measure` explains the columns.
     shapes = [(finds + 1, 3), (finds + 1, 2), (blocks, 2), (blocks + 1, 3)]
     world = World(np.zeros(TALLY, np.int64), *(np.zeros(shape, np.int32) for shape in shapes))
     # After each period of hoarding, the attacker publishes each fruit without delay for this many blocks.
@@ -104,7 +107,7 @@ def simulate(
         # `threshold` scales a probability to a 64-bit integer.
         Chances(threshold(alpha), threshold(gamma), threshold(1 / chain.fruits)),
         finds,
-        Rules(chain.depth, chain.window, FRUITS_MAX),
+        Rules(chain.depth, chain.window, FRUITS_MAX),  # the last is a block's capacity
         Plan(int(attack.withholds_blocks), int(attack.censors), attack.hoard, harvest),
         world,
     )
@@ -134,7 +137,7 @@ def measure(blocks: "np.ndarray", segment: int) -> AttackerShares:
 
 
 class _Grid:
-    """The rows of a run, in order; each simulation has a stream of its own."""
+    """The experiment's settings, and the result `rows` that its simulations have added so far."""
 
     def __init__(self, settings: Settings, progress: Progress) -> None:
         self.alphas, self.gammas = settings.numbers("alpha"), settings.numbers("gamma")
@@ -144,7 +147,8 @@ class _Grid:
         self.hoard = self.chain.window - _SLACK * depth
         self.rows: list[Row] = []
         self._progress = progress
-        # Simulations done and planned, for the progress display. The last three are the broken chains.
+        # `_runs` counts simulations and selects their random streams, so reordering them changes the results.
+        # `_expected` is for the progress display: two per (alpha, gamma), two more per alpha, and three broken chains.
         self._runs, self._expected = 0, len(self.alphas) * (2 * len(self.gammas) + 2) + 3
 
     def run_next(self, alpha: float, gamma: float, attack: Attack, chain: Chain | None = None) -> AttackerShares:
@@ -166,7 +170,7 @@ class _Grid:
                 confidence_interval(share, error),
                 published=theory,
                 closed_form=theory,
-                tolerance=sampling_tolerance(error) + 1 / trials,
+                tolerance=sampling_tolerance(error) + 1 / trials,  # plus one block's share
                 grounds=describe_tolerance(error, f"{BATCHES} batches"),
                 trials=trials,
                 seed=self.seed,
@@ -244,6 +248,8 @@ def _broken_chains(grid: _Grid, alpha: float) -> None:
     chain, gamma = grid.chain, max(grid.gammas)
     at, withheld = {"alpha": alpha, "gamma": gamma}, Attack(withholds_blocks=True, censors=True)
     long_hoard = Attack(hoard=chain.segment // chain.fruits)
+    # Without expiry, a long hoard floods one segment. With a minimal window, honest fruits expire before a later block
+    # can include them again. At depth 0, they are lost with the orphaned block that they hang from.
     for broken, attack, rules in (
         ("fruits never expire", long_hoard, chain._replace(window=_ENDLESS)),
         ("fruits expire as soon as their block is deep", withheld, chain._replace(window=chain.depth + 1)),
@@ -253,7 +259,7 @@ def _broken_chains(grid: _Grid, alpha: float) -> None:
 
 
 def _figure(grid: _Grid) -> Figure:
-    curve = [i / 200 for i in range(1, 100)]
+    curve = [i / 200 for i in range(1, 100)]  # the values of alpha at which the lines are drawn
     layers: list[Layer] = [
         Line("its share of the power", (0, 0.5), (0, 0.5), dashed=True, series=0),
         Line("bound of a segment", curve, [segment_bound(alpha, grid.delta) for alpha in curve], series=1),
