@@ -3,10 +3,12 @@
 `checkers/snapshots.py` uses them to test that the verification of snapshots refuses each. A *snapshot* is a file from
 which a node starts without the history: a manifest, and database rows with the state, the latest headers, bodies and
 receipts, their certificates (quorum signatures), and the borders.
+The receiver follows a chain of proof, and the forgeries attack each link: borders prove the validators from genesis on,
+their certificate proves the newest (*top*) header, and that proves the state and the older blocks.
 
 A *term* is the period of one validator set. A `Border` proves a change of term: it has the old term's last header, its
-certificate, and the new term's `record`. A *reset* is a border that operators impose without a certificate. A *slot* is
-one entry of a contract's storage.
+certificate, and the new term's `record`. A *reset* is a border that operators impose without a certificate. The state
+holds accounts, contracts' code, and *slots*, the entries of contracts' storage.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -27,6 +29,7 @@ from raclette.store.row_file import Row
 
 Rows = Mapping[bytes, bytes]
 # The order in which an `Offer` yields its tables. Borders are in CONSENSUS, keyed by the new term's number.
+# The next four tables are keyed by block hash, newest first. An honest snapshot has no META.
 TABLE_ORDER = (
     Table.CONSENSUS,
     Table.HEADERS,
@@ -76,7 +79,10 @@ def flip_last_bit(data: bytes) -> bytes:
 
 
 class Forger:
-    """Maker of forgeries of the snapshot `honest`. `line` is the chain from block 0 to the snapshot's block."""
+    """Maker of forgeries of the snapshot `honest`, which stays unchanged. Those that it has no rows for are skipped.
+
+    `line` is the chain from block 0 to the top block, and `terms` has that chain's validator sets and borders.
+    """
 
     def __init__(self, honest: Offer, line: Sequence[Block], terms: Terms, random: Random) -> None:
         self._honest, self._chain_blocks, self._terms, self._random = honest, line, terms, random
@@ -104,10 +110,12 @@ class Forger:
         yield "an empty value in its state", honest.put(Table.STATE, b"empty", b"")
         yield "a slot without an account", honest.put(Table.STATE, slot_key(b"\xfe" * 20, 1), b"\x01")
         yield "code under another hash", honest.put(Table.STATE, code_key(ZERO_HASH), b"\x01")
-        for slot in [key for key in sorted(state) if is_slot(key)][:1]:
+        for slot in [key for key in sorted(state) if is_slot(key)][:1]:  # the first slot, if there is one
             yield "a missing slot", honest.without(Table.STATE, slot)
             # A slot's key is a prefix byte, its contract's address, and its key in that contract's storage.
             owner = slot[1 : 1 + ADDRESS_BYTES]
+            # An honest account's row has a placeholder for its storage root, which is computed from the slots. With the
+            # real root in the row, the state root could match although the slots are missing.
             with_storage_root = honest.put(Table.STATE, owner, with_root(state[owner], self._storage_root(owner)))
             yield (
                 "a storage root in place of its slots",
@@ -143,7 +151,7 @@ class Forger:
         honest = self._honest
         # The snapshot's headers, newest first.
         headers = [block.header for block in self._chain_blocks[::-1][: len(honest[Table.HEADERS])]]
-        extra_header = self._chain_blocks[headers[-1].number - 1].header
+        extra_header = self._chain_blocks[headers[-1].number - 1].header  # the parent of the oldest
         yield "no headers", honest.without(Table.HEADERS, *honest[Table.HEADERS])
         yield "too few headers", honest.without(Table.HEADERS, headers[-1].hash)
         yield "too many headers", honest.put(Table.HEADERS, extra_header.hash, extra_header.encoded)
@@ -160,7 +168,7 @@ class Forger:
                 "a certificate of no block",
                 first_only.put(Table.CERTIFICATES, ZERO_HASH, certificates[self._snapshot_header.hash]),
             )
-        for other in list(certificates)[1:2]:
+        for other in list(certificates)[1:2]:  # the newest certified block below the top, if there is one
             yield (
                 "another block's certificate",
                 honest.put(Table.CERTIFICATES, self._snapshot_header.hash, certificates[other]),
@@ -179,7 +187,7 @@ class Forger:
         honest, keys = self._honest, list(self._honest[Table.BODIES])
         for table in (Table.BODIES, Table.RECEIPTS):
             key = self._random.choice(keys)
-            items = Block.decode_body(honest[table][key])
+            items = Block.decode_body(honest[table][key])  # receipts are an RLP list too
             # Drop the first item, or add one (an empty RLP list) if there is none.
             yield f"changed {table.value}", honest.put(table, key, rlp.encode(list(items[1:] if items else [b"\xc0"])))
             yield f"too few {table.value}", honest.without(table, keys[-1])
@@ -189,14 +197,16 @@ class Forger:
         honest, terms = self._honest, self._terms
         yield (
             "a reset that no operator ordered",
-            # `successor()` makes a record for the next term.
+            # `successor()` makes a record for the next term. Without a certificate, the border is a reset.
             honest.with_border(Border(self._snapshot_header, terms.current.successor())),
         )
+        # Pair each term with the border that ends it; the current term has none.
         for term, border in zip(terms.all, terms.borders, strict=False):
             number = border.record.number
             if not border.is_reset:
                 forged = border._replace(certificate=self._corrupt_certificate(border.header, border.certificate))
                 yield f"a false signature for border {number}", honest.with_border(forged)
+                # Keep the genuine certificate, but hand the next term to one invented validator.
                 record = replace(border.record, validators=(ZERO_HASH,), weights=(1,), previous=term.id)
                 yield f"other validators in term {number}", honest.with_border(border._replace(record=record))
                 yield f"no border {number}", honest.without(Table.CONSENSUS, number.to_bytes(4))

@@ -1,12 +1,16 @@
 """Simulated maintenance of nodes' databases, which in a deployment the host process or its operator does.
 
+A simulated node has neither, so `Upkeep` works directly on its `Host`: the simulated machine, whose `store` outlives
+crashes. No message crosses the simulated network. There are three jobs:
+
 - Nodes that prune old blocks keep their index of transactions by address up to date.
-- A fault `Join` imitates `raclette join`. The node may get a *snapshot* (a recent state with its proof), and a *trusted
-  block* (a hash from its operator, which its chain must contain).
+- A fault `Join` keeps a node down for a while, and then imitates `raclette join`. The node may get a *snapshot* (a
+  recent state with its proof), and a *trusted block* (a hash from its operator, which its chain must contain).
 - With `SimConfig.rejoins`, a node gets a snapshot when all nodes ahead of it have pruned the next block that it needs.
 
 A *term* is the period of one validator set. A *reset* is the operators' replacement of that set without a vote; it is
-stored as a `Border`, the record of a change of term.
+stored as a `Border`, the record of a change of term. `SimConfig` allows joins and rejoins only for protocols with
+terms, so `view.terms()` is never None here.
 """
 
 import io
@@ -44,7 +48,7 @@ RESCUE_INTERVAL_NS = SECOND
 
 
 class Installed(NamedTuple):
-    """The heights of a snapshot's last block, first whole block and first header; zeros for no snapshot."""
+    """The heights of a snapshot's newest block, oldest block with a body, and oldest header; zeros for no snapshot."""
 
     top: int = 0
     first: int = 0
@@ -58,7 +62,7 @@ class Installed(NamedTuple):
 
 
 def running_nodes(world: World) -> Iterator[tuple[Host, Node]]:
-    """Yield the honest whole nodes that run, with their hosts."""
+    """Yield the running honest hosts that have a full `Node`, each with that node."""
     return ((host, host.node) for host in world.hosts if host.honest and host.alive and isinstance(host.node, Node))
 
 
@@ -78,7 +82,8 @@ def stored_resets(store: Reader) -> list[Border]:
 class Upkeep:
     """Maintenance of a run's honest nodes.
 
-    `trusted` has each node's trusted block and `installed` its snapshot, by node number. `counts` tallies the actions.
+    `trusted` has each node's trusted block and `installed` its snapshot, by node number. The simulation passes the
+    former to a node when it boots; the checkers of storage and snapshots read the latter. `counts` tallies the actions.
     """
 
     def __init__(self, config: SimConfig) -> None:
@@ -87,7 +92,7 @@ class Upkeep:
         self.installed: dict[int, Installed] = {}
         self.counts: Counter[str] = Counter()
         self._last_rescue_check = 0
-        # By node: its count of crashes and its head when it last built the index.
+        # By node: its count of crashes and its head when it last built the index. A crash may lose index rows.
         self._indexed: dict[int, tuple[int, bytes]] = {}
 
     def plan(self, world: World) -> None:
@@ -98,7 +103,7 @@ class Upkeep:
             world.plan(join.at + join.lasting, Kind.FAULT, 0, 0, partial(self._join, world), join)
 
     def _on_boot(self, world: World, host: Host) -> None:
-        if isinstance(host.node, Node) and not host.node.chain.head.number:  # its disk may have been wiped
+        if isinstance(host.node, Node) and not host.node.chain.head.number:  # a wiped disk has lost its snapshot
             self.installed.pop(host.index, None)
 
     def maintain(self, world: World) -> None:
@@ -110,7 +115,7 @@ class Upkeep:
             # `keep_blocks` is 0 for a node that does not prune.
             if node.config.keep_blocks and can_write and self._indexed.get(host.index) != chain_version:
                 self._indexed[host.index] = chain_version
-                # `turn` does one bounded step of indexing.
+                # A new `Index` resumes after the last block finished in the store; `turn` does a bounded step.
                 Index(node.chain, node.ledger, node.store, node.decode).turn(node.config.limits.transactions_max)
         if self._config.rejoins and now >= self._last_rescue_check + RESCUE_INTERVAL_NS:
             self._last_rescue_check = now
@@ -165,6 +170,7 @@ class Upkeep:
         Returns None if the source has no snapshot, the receiving `node` refuses it, or its disk is full.
         """
         config, file = node.config, io.BytesIO()
+        # A reset has no proof, so the receiver must know it beforehand. Assume that its operator knows the source's.
         resets = {*stored_resets(host.store), *stored_resets(source.store)}
         genesis = Block(node.chain.genesis)
         with suppress(PeerFault, StoreRefused):
@@ -183,6 +189,7 @@ class Upkeep:
         return None
 
     def _install_snapshot(self, world: World, host: Host, snapshot: Snapshot, known: Known) -> None:
+        """Give a stopped host a new store: the snapshot's chain, and the old one's other data, such as past votes."""
         new_store = MemoryStore(crash_model=True)  # tracks unsynced writes, which a later crash can lose
         install_snapshot(host.store, new_store, snapshot, known)
         new_store.sync()

@@ -1,8 +1,12 @@
 """Scenarios (*cases*) that test a mining rule: stale blocks, partitions, late rivals, and Byzantine miners.
 
 A *mining rule* varies Bitcoin's fork choice, rewards or difficulty, and `RuleEngine` runs it. A block's *references*
-are stale headers that it includes, like Ethereum's uncles. `Watch` checks every call of the rule, so some cases assert
-nothing themselves. They keep a description of the current step in `watch.case`, for error messages.
+are stale headers that it includes, like Ethereum's uncles. Each case drives two engines, A and B, by hand: it builds
+their headers and decides who receives which, and when.
+
+`watch.rule` creates a rule whose calls are limited in time and repeated, to expose hangs and nondeterminism.
+`_stale_blocks` and `_extreme_headers` assert nothing: they only feed unusual input to these checks and the engine's.
+The other cases also raise `Failure(CONVERGES, ...)`. `watch.case` describes the current step, for error messages.
 """
 
 from collections.abc import Sequence
@@ -25,6 +29,7 @@ from raclette.protocols.mining.stale_headers import extra_data, sealed_form
 from raclette.protocols.nakamoto.medians import median_time_past
 from raclette.sim.attacks.view import View
 
+# The property that a `Failure` names: its title, and a hint for the rule's author.
 CONVERGES = Question(
     "nodes converge on one chain under the rule",
     "a branch that is far longer must win, whenever it arrived, and difficulty must follow the hash power",
@@ -69,7 +74,7 @@ class _Node:
 
 
 class _World:
-    """Two nodes and a clock."""
+    """The nodes A and B, each with its own instance of the rule, and their clock `now` (ns). `rule` is A's."""
 
     def __init__(self, watch: Watch, parameters: Values, random: Random) -> None:
         self.nodes = self.node_a, self.node_b = [_Node(name, watch, parameters) for name in (b"A", b"B")]
@@ -88,7 +93,8 @@ class _World:
         """Create a block of `node` and deliver it to `receivers`. By default, the rule chooses the references.
 
         Without a `parent`, the block extends the node's head, and the clock advances by the time that mining it takes
-        at constant hash power.
+        at constant hash power. Even `node` learns of the block only if it is among the `receivers`. The default
+        `timestamp` (s) is the clock's, or the earliest valid one if that is later.
         """
         view, engine, parameters = node.view, node.engine, self.rule.parameters
         takes_time, parent = parent is None, parent or view.head
@@ -108,6 +114,7 @@ class _World:
         return header
 
     def deliver(self, headers: Sequence[Header], receivers: Sequence[_Node]) -> None:
+        """Give each receiver the blocks in order, and move its head as its engine decides. Nothing is relayed."""
         for node in receivers:
             for header in headers:
                 for effect in node.engine.handle(
@@ -122,6 +129,7 @@ class _World:
 
 def run_cases(watch: Watch, chosen: Values, seed: int) -> None:
     """Run all cases with the rule's `chosen` parameters. Raises Failure, RuleError, ConfigError."""
+    # Unless `chosen` says otherwise, difficulty follows an exponential moving average ("ema") of block intervals.
     # A `finality_depth` of 0 turns finality off, so that a reorganisation of any depth is possible.
     random, parameters = Random(seed, _STREAM), {"difficulty_rule": "ema", **chosen, "finality_depth": 0}
     for lengths in PARTITIONS:
@@ -183,6 +191,7 @@ def _late_rivals(watch: Watch, world: _World) -> None:
         node = world.nodes[index % 2]
         watch.case = f"a chain of {len(chain)} blocks; then {node.name.decode()} publishes a rival of block {index + 2}"
         world.now += SECOND
+        # `chain[index]` has height index + 1. The rival competes with all blocks above it, at least LEAD_BLOCKS.
         rival = world.mine(node, [world.node_a], parent=chain[index], references=())
         ours, theirs = [
             [world.node_a.engine.block(header) for header in side] for side in (chain[index + 1 :], [rival])
@@ -197,7 +206,7 @@ def _stale_blocks(watch: Watch, world: _World) -> None:
     random, rule, engine = world.random, world.rule, world.node_a.engine
     stale: list[Header] = []
     for _ in range(FORKED_BLOCKS):
-        # A block may reference stale blocks down to `reference_depth` heights below itself.
+        # A block may reference stale blocks down to `reference_depth` heights below itself; `depth` can exceed that.
         depth, count = random.between(1, rule.reference_depth + 1), random.choice((0, 0, 1, 1, 2, 6))
         parent, delay = world.below_head(random.choice((1, depth))), random.choice((0, 100, 2_000))
         watch.case = f"{count} stale blocks on block {parent.number}, {delay} ms after the last block; then a new block"

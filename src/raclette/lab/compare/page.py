@@ -1,8 +1,14 @@
 """The results of `raclette lab compare` as tables, figures and an HTML page.
 
 Each protocol runs in four *cases*: "calm" (no fault), "crash", "liar" (a Byzantine node, whose behaviour is its *lie*)
-and "partition". A `Row` is one run. A `Summary` combines the seeds of one protocol and case. A run *held* if no
-invariant was violated and no final block reverted, and it *recovered* if all its transactions became final.
+and "partition". Clients submit transactions (the *load*), and the report shows how soon they became final.
+
+- A `Row` is one run. It *held* if no invariant was violated and no final block reverted, and it *recovered* if all its
+  transactions became final. Its *pause* is the longest time in which a transaction waited and none became final.
+- A `Summary` combines the seeds of one protocol and case. Its `estimates` map a *quantity*, the name of a field of
+  `Row`, to its mean with a confidence interval. A quantity is absent unless every seed measured it.
+
+`write_page` joins sentences (`answer`, `caveats`, `method`), `figures` and tables (`costs`, `trouble`).
 """
 
 from collections.abc import Iterator, Sequence
@@ -25,7 +31,7 @@ from raclette.ledgers import DEFAULT_LEDGER
 
 COSTS_HEAD = (
     "protocol",
-    "final by",
+    "final by",  # such as "certificate" or "depth 6"
     "submission to finality, median",
     "99th percentile",
     "transactions a second",
@@ -83,12 +89,12 @@ def trouble(summaries: Sequence[Summary]) -> list[tuple[str, ...]]:
             summary.protocol,
             summary.case,
             f"{summary.held} of {summary.runs}",
-            f"{summary.final} of {summary.submitted}",
+            f"{summary.final} of {summary.submitted}",  # transactions, summed over the seeds
             format_mean(summary, "pause_s", interval=True),
-            timeouts.cell(summary.timeout_ms, summary.timeout_parameter),
+            timeouts.cell(summary.timeout_ms, summary.timeout_parameter),  # after which a leader is replaced
             format_mean(summary, "latency_p50_ms"),
             format_mean(summary, "latency_p99_ms"),
-            str(summary.evidence),
+            str(summary.evidence),  # the most that one node held in any run
             remark(summary),
         )
         for summary in summaries
@@ -109,12 +115,13 @@ def answer(summaries: Sequence[Summary]) -> Iterator[str]:
 
 def caveats(rows: Sequence[Row]) -> Iterator[str]:
     """Yield warnings about unreliable numbers: loads that were too short, and runs that were cut off."""
-    calm = (row for row in rows if row.case == "calm" and row.blocks is not None)
+    calm = (row for row in rows if row.case == "calm" and row.blocks is not None)  # None: not measured
     if short := dict.fromkeys(row.protocol for row in calm if (row.blocks or 0) < STEADY_BLOCKS):
         yield (
             f"The load was too short to measure the throughput and traffic of {listed(list(short))} reliably: a run "
             f"made fewer than {STEADY_BLOCKS} blocks under load. Raise --seconds."
         )
+    # `virtual_s` is the simulated duration of the whole run. `say` formats an amount with its unit.
     if ends_s := [row.virtual_s for row in rows if not row.recovered and row.virtual_s]:
         yield f"{counted(len(ends_s), 'run')} ended with waiting transactions, after at least {say(min(ends_s), 's')}."
 
@@ -136,7 +143,7 @@ def remark(summary: Summary) -> str:
     parts = []
     if summary.lie:
         parts.append(f"lie: {summary.lie}")
-    if summary.beyond:  # the liar is more than the protocol claims to tolerate
+    if summary.beyond:  # text that is empty if the protocol claims to tolerate this liar
         parts.append("more faults than the protocol tolerates")
     if summary.violated:
         parts.append(f"violated: {summary.violated}")
@@ -203,7 +210,7 @@ def figures(summaries: Sequence[Summary], seeds: int) -> list[Figure]:
 
 
 def _columns(estimates: Sequence[Estimate]) -> tuple[list[float], list[float], list[float]]:
-    """Return values, lows and highs; the last two are empty unless every estimate has an interval."""
+    """Return the means and the lower and upper ends of their error bars; no ends unless every estimate has them."""
     values = [estimate.value for estimate in estimates]
     if not all(estimate.has_interval for estimate in estimates):
         return values, [], []
@@ -211,7 +218,7 @@ def _columns(estimates: Sequence[Estimate]) -> tuple[list[float], list[float], l
 
 
 def _is_drawn(summary: Summary, quantity: str) -> bool:
-    """Return whether the quantity was measured, and not cut short by the end of a run."""
+    """Return whether the quantity was measured in full, which a pause is not if some run never recovered."""
     return quantity in summary.estimates and not summary.is_lower_bound(quantity)
 
 
@@ -236,6 +243,7 @@ def _omission_notes(summaries: Sequence[Summary], quantity: str) -> list[str]:
 
 
 def _traffic_figure(calm: Sequence[Summary], name: str, title: str, seeds_note: str) -> Figure:
+    """Draw the traffic per block and per transaction. `name`, "messages" or "bytes", selects the quantities."""
     layers = [_layer(Bars, f"for each {what}", calm, f"{name}_per_{what}") for what in ("block", "transaction")]
     caption = (
         f"What the nodes sent under load in calm runs, divided by that time's blocks and transactions. {seeds_note}"
@@ -256,7 +264,7 @@ def to_json(comparison: Comparison, rows: Sequence[Row]) -> dict[str, Any]:
         "warm_up_s": comparison.warm_up_s,
         "percents": list(PERCENTS),
         "rate": comparison.rate,
-        "depth": comparison.depth,
+        "depth": comparison.depth,  # the blocks on top that make a block without a certificate final
         "parameters": {name: parameters_of(comparison, name) for name in comparison.protocols},
         "units": dict(QUANTITIES),
         "cases": dict(CASES),
@@ -267,7 +275,7 @@ def to_json(comparison: Comparison, rows: Sequence[Row]) -> dict[str, Any]:
 
 
 def _parameters(rows: Sequence[Row]) -> list[tuple[str, str, str]]:
-    """Return each protocol's parameters as they ran."""
+    """Return each distinct (protocol, parameter, value) of the runs."""
     return list(dict.fromkeys((row.protocol, key, value) for row in rows for key, value in row.parameters))
 
 

@@ -1,12 +1,17 @@
 """Experiment: success rate of a double spend with the share q of the hash power, after z confirmations.
 
-The attacker starts one block ahead and publishes its private branch when that is longer. Nakamoto approximated its
-blocks during the wait as Poisson; Rosenfeld's negative binomial is exact. The race runs on compiled draws, on the
-engine's fork choice and among whole engines; Nakamoto's approximation is simulated too.
-Deviation: the attacker gives up when its chance falls below 1e-9, which is added to the tolerance.
+The attacker pays a merchant, and secretly mines a branch without the payment, with a head start of one block. It wins
+this *race* if its branch is longer at some time after the payment has z confirmations. Nakamoto approximated the
+attacker's blocks during the wait as Poisson; Rosenfeld's negative binomial is exact. Each (q, z) gets up to four
+simulations, each with a `Row` that passes or fails against a formula. In brackets is the setting for its size:
 
-*Compiled draws* is a bare loop over random numbers, and *whole engines* are the real consensus state machines in a
-simulated network. A *threshold* is a probability times 2**64, for comparison with 64-bit random numbers.
+- `double_spends` (`trials`): the race as a compiled loop over random numbers, against Rosenfeld's formula.
+- `overtakes` (`engine_trials`): the same on the real fork choice, a block *tree*, without nodes.
+- `run_attack` (`world_blocks`): the same among *whole engines*, real consensus state machines in a simulated network.
+- `catch_ups` (`trials`): Nakamoto's model, in which there is no head start and a tie wins, against his formula.
+
+Deviation: the attacker gives up when its chance falls below 1e-9, which is added to the tolerance.
+A *threshold* is a probability times 2**64, for comparison with 64-bit random numbers.
 """
 
 from collections.abc import Mapping
@@ -22,7 +27,7 @@ from raclette.lab.experiments.statistics import binomial_tolerance, compare, poi
 from raclette.lab.figures import Axis, Figure, Layer, Line
 
 _GIVE_UP_CHANCE = 1e-9
-_POISSON_TERMS = 2_000
+_POISSON_TERMS = 2_000  # the most entries of `poisson_thresholds`
 # The largest q that runs among whole engines. They make only two or three thousand blocks a second, and a race against
 # a larger attacker takes hundreds of blocks.
 _WORLD_SHARE_MAX = 0.35
@@ -30,7 +35,7 @@ _WORLD_SHARE_MAX = 0.35
 _TREE_BLOCKS_MAX = 200_000
 # The fewest finished races among whole engines that give a row.
 _ATTEMPTS_MIN = 50
-_STREAM_RACE, _STREAM_ESTIMATE, _STREAM_ENGINE = 0, 1, 2
+_STREAM_RACE, _STREAM_ESTIMATE, _STREAM_ENGINE = 0, 1, 2  # independent random sequences of one seed
 NAKAMOTO = Paper("Nakamoto 2008", "section 11")
 ROSENFELD = Paper("Rosenfeld 2014, Analysis of hashrate-based double-spending", "section 4, equation 1")
 
@@ -41,6 +46,7 @@ def rosenfeld(q: float, z: int) -> float:
     if share >= Fraction(1, 2) or z == 0:
         return 1.0
     honest = 1 - share
+    # Each term is the chance that the attacker mines `found` blocks during the wait, and then never gets ahead.
     lost = sum(
         comb(z + found - 1, found) * (honest**z * share**found - honest**found * share**z) for found in range(z + 1)
     )
@@ -75,18 +81,19 @@ def poisson_thresholds(q: float, z: int) -> list[int]:
             cumulative += term
             thresholds.append(min(int(cumulative * 2**64), 2**64 - 1))
             term = term * mean / (found + 1)
-            if thresholds[-1] >= 2**64 - 2:
+            if thresholds[-1] >= 2**64 - 2:  # the remaining probability is down to the resolution of a draw
                 break
         return thresholds
 
 
 def deficit_to_give_up(q: float) -> int:
-    """Return the deficit n at which the chance (q / (1 - q))**n of catching up is negligible."""
+    """Return the deficit n at which the chance (q / (1 - q))**n of catching up is negligible; 10**9 for never."""
     return 10**9 if q >= 0.5 else max(2, ceil(log(_GIVE_UP_CHANCE) / log(q / (1 - q))))
 
 
 def race_length(q: float, z: int) -> int:
     """Return the mean number of blocks in a lost race, at least 1."""
+    # First the wait for z honest blocks; then the deficit grows by 1 - 2q per block on average.
     return 1 + ceil(z / (1 - q) + deficit_to_give_up(q) / (1 - 2 * q))
 
 
@@ -126,14 +133,14 @@ def _rows_for_point(settings: Settings, q: float, z: int) -> list[Row]:
 
 
 def _whole_engine_rows(settings: Settings, q: float, z: int, exact: float) -> list[Row]:
-    """Run the race among whole engines, only for the smallest z, since others are too slow."""
+    """Run the race among whole engines, only for the smallest z above 0, for speed. Return one row or none."""
     from raclette.sim.attacks import PrivateChain, run_attack
 
     blocks = settings.whole("world_blocks")
     if not blocks or q > _WORLD_SHARE_MAX or z != min((wait for wait in settings.wholes("z") if wait), default=0):
         return []
     strategy = PrivateChain(z, deficit_to_give_up(q), premined=True)
-    # Gamma is 0.5. The kernel "reference" runs the engines instead of a compiled model.
+    # In a tie, 0.5 of the honest miners extend the attacker's branch. The kernel "reference" runs the real engines.
     report = run_attack(strategy, q, 0.5, blocks, point_seed(settings.seed, q, z), kernel="reference")
     ended = report.successes + report.failures
     if ended < _ATTEMPTS_MIN:
@@ -159,6 +166,7 @@ def _row(
         point,
         won / trials,
         wilson_interval(won, trials),
+        # `published` returns None for a point that the table lacks. The rate must match both references.
         published=(published("nakamoto-estimate", point) if printed else None) or theory,
         closed_form=theory,
         tolerance=binomial_tolerance(theory, trials) + _GIVE_UP_CHANCE,

@@ -1,9 +1,12 @@
 """Fast deep copies of running engines, for branching from one state.
 
-Unlike `copy.deepcopy`, it shares immutable values, which is ten times as fast, and it rebinds closures to the copy.
-A frozen object is immutable only if all that it holds is.
+The model checker (`lab.explore`) copies a consensus engine before it tries another input on it. Unlike `copy.deepcopy`,
+`Copier` shares immutable values, which is ten times as fast, and rebinds closures: a stored `lambda: self.vote()` acts
+on the copied engine. Three tests decide what is shared:
 
-The model checker (`lab.explore`) copies a consensus engine before it tries another input on it.
+- `is_frozen(type)`: fields cannot be reassigned. That is not enough, since one may hold a list.
+- `is_immutable_type(type)`: every object of the type can be shared without a look inside.
+- `is_constant(value)`: this object can be shared, as a look inside shows.
 """
 
 import copy
@@ -30,15 +33,16 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.immutable import Immutable
 
 T = TypeVar("T")
-# What was copied already, by the id of the original.
+# The copies so far, by the id of the original, as in `copy.deepcopy`. It keeps two references to one object together.
+# Entering a copy before its contents are copied also ends cycles.
 Memo: TypeAlias = dict[int, Any]
 # The function that copies the values of one type.
 _CopyFunction: TypeAlias = Callable[[Any, Memo], Any]
 
-# CPython's Py_TPFLAGS_HEAPTYPE: the type was made by a class statement.
+# CPython's Py_TPFLAGS_HEAPTYPE: set for every class statement, but also for some types written in C.
 _HEAP_TYPE_FLAG = 1 << 9
 _ATOMIC_TYPES = (int, str, bytes, bool, float, NoneType, Fraction, range, ModuleType, type)
-# Frozen classes of this package are not inspected, for speed; a test checks those of all protocols.
+# Frozen classes from modules with this prefix are assumed immutable, for speed; a test checks those of all protocols.
 TRUSTED = "raclette."
 
 
@@ -54,6 +58,7 @@ def is_immutable_type(kind: type) -> bool:
     """Return whether all objects of a type are immutable. For a tuple, that depends on its items."""
     if is_frozen(kind) and kind.__module__.startswith(TRUSTED):
         return True
+    # `Immutable` is a base class by which a type declares that its objects may be shared.
     return issubclass(kind, (*_ATOMIC_TYPES, Enum, Immutable)) and not issubclass(kind, tuple)
 
 
@@ -76,6 +81,7 @@ def is_constant(value: Any) -> bool:
 
 def is_opaque(kind: type) -> bool:
     """Return whether a type keeps state outside its attributes, as a type written in C and its subclasses do."""
+    # A built-in `__new__` reveals the C types that have the heap flag. `object` and `Generic` add no state.
     return any(
         not base.__flags__ & _HEAP_TYPE_FLAG or isinstance(vars(base).get("__new__"), BuiltinFunctionType)
         for base in kind.__mro__
@@ -104,11 +110,13 @@ class Copier:
     """Deep copier of object graphs. Objects of the types in `shared` are not copied."""
 
     def __init__(self, shared: Iterable[type] = ()) -> None:
-        self._shared_types: set[type] = {*_ATOMIC_TYPES, *shared}  # types whose objects are shared with the copy
+        self._shared_types: set[type] = {*_ATOMIC_TYPES, *shared}  # `_copy` adds each immutable type that it meets
+        # By exact type; `_copy` adds the others. Where these test `_shared_types`, it is to save calls of `_copy`.
         self._copy_functions: dict[type, _CopyFunction] = {
             dict: self._dict,
             list: self._list,
             set: self._set,
+            # Not entered in the memo, so two references to one deque become two deques.
             deque: lambda value, memo: deque((self._copy(item, memo) for item in value), value.maxlen),
             tuple: self._tuple,
             frozenset: self._frozenset,
@@ -193,7 +201,7 @@ class Copier:
         if shared_types.issuperset(map(type, value)):
             return value
         items = [self._copy(item, memo) for item in value]
-        if all(map(_is, items, value)):
+        if all(map(_is, items, value)):  # every item turned out to be shared
             return value
         clone = memo[id(value)] = tuple.__new__(type(value), items)  # also builds a named tuple from a list
         return clone
@@ -210,14 +218,14 @@ class Copier:
                 for name, item in attributes.items():
                     clone_attributes[name] = item if type(item) in shared_types else self._copy(item, memo)
             for name in slots:
-                if hasattr(value, name):
+                if hasattr(value, name):  # a slot may be unset; `object.__setattr__` also works on frozen classes
                     object.__setattr__(clone, name, self._copy(getattr(value, name), memo))
             return clone
 
         return copy_attributes
 
     def _function(self, value: FunctionType, memo: Memo) -> FunctionType:
-        """Copy a closure so that its cells refer to the copied objects."""
+        """Copy a closure so that its cells refer to the copied objects. Globals and default arguments stay shared."""
         if not value.__closure__:
             return value
         cells = tuple(self._copy(cell, memo) for cell in value.__closure__)
@@ -252,7 +260,7 @@ class Copier:
 def _deep_copy(value: Any, memo: Memo) -> Any:
     try:
         return copy.deepcopy(value, memo)
-    except TypeError as error:
+    except TypeError as error:  # how `deepcopy` refuses a generator, a lock or an open file
         raise unsupported_state_error(type(value)) from error
 
 

@@ -1,10 +1,14 @@
-"""Accounting bugs of the ledger: overflows, cross-chain replay, and nonces lost with emptied accounts.
+"""Deliberate bugs (*mutants*) in the handling of transactions, which randomised testing must find.
 
-Every replica makes the same mistake, so consensus does not notice it under any protocol. It takes an audit of the money
-supply and of the transactions signed for this chain.
+Every replica makes the same mistake, so replicas still agree on a wrong balance or a replayed transaction. It takes an
+audit of the money supply and of the executed transactions to notice. N6 differs: it gives one block hash two bodies,
+which can split or stall the replicas.
 
-Each `mutant(id, where it is tested, title, ...)` is a deliberate bug that randomised testing must find. Its `swaps`
-monkey-patch the real code, and one of the checkers in `invariants` must report it.
+`MUTANTS`, at the end, lists each bug as `mutant(id, kind of protocol to test it on, title, ...)`:
+
+- `swaps` are its monkey patches. `Swap(owner, name, value)` installs one of the functions here in a class or module.
+- `invariants` are the checkers, of which one must report it. `SAFETY`, `PROGRESS` and `RULES` are groups of them, for
+  disagreement, stalls and a ledger's own rules.
 """
 
 from collections.abc import Sequence
@@ -32,7 +36,8 @@ from raclette.primitives.hashing import sha256d
 _UINT64_MODULUS = 1 << 64
 
 # The real functions, saved before any patch. `BlockExecutor` runs a block of `bank`; its `obstacle` returns why a
-# transaction cannot run, or None.
+# transaction cannot run, or None, `run` applies one, and `finish` ends the block. `Bank.admit` gives the mempool a
+# `Standing`: the sender's next nonce and funds, and the transaction's cost.
 _real_obstacle = BlockExecutor.obstacle
 _real_run = BlockExecutor.run
 _real_finish = BlockExecutor.finish
@@ -42,12 +47,12 @@ _reassembly_init = Reassembly.__init__
 _sync_init = Sync.__init__
 
 
-# N7: sums that overflow.
+# N7: sums that overflow. A transfer of 2**64 costs only its fee, both in the mempool and in a block.
 
 
 def _truncated(transaction: Transaction) -> Transaction:
-    """Return the transaction with its cost truncated to 64 bits."""
-    detail: EthereumTransaction = transaction.detail
+    """Return the transaction with a value, possibly negative, that makes fee + value wrap around at 64 bits."""
+    detail: EthereumTransaction = transaction.detail  # the ledger's own decoded form
     fee = detail.gas * detail.max_fee
     value = (fee + detail.value) % _UINT64_MODULUS - fee
     return replace(transaction, detail=detail._replace(value=value))
@@ -62,13 +67,13 @@ def _admit_in_64_bits(self: Bank, transaction: Transaction, state: StateReader) 
 
 
 def _run_in_64_bits(self: BlockExecutor, transaction: Transaction) -> Receipt:
-    """Credit the full value, but debit the truncated one."""
+    """Credit the full value, but debit the truncated one, by refunding the difference to the sender."""
     receipt = _real_run(self, transaction)
     self._account(transaction.sender).balance += transaction.detail.value - _truncated(transaction).detail.value
     return receipt
 
 
-# N7b: funds checked for each transaction alone.
+# N7b: funds checked for each transaction alone. An account with 10 pays 8 twice, and ends with 0.
 
 
 def _obstacle_with_initial_balance(self: BlockExecutor, transaction: Transaction) -> str | None:
@@ -139,6 +144,7 @@ def _finish_resetting_nonces(self: BlockExecutor) -> None:
 
 
 def _finish_paying_twice(self: BlockExecutor) -> None:
+    """N9b: if the block has transactions (it used gas), pay the reward once before the real `finish` does."""
     if self._context.reward and self.gas_used:
         self._account(self._context.beneficiary).balance += self._context.reward
     _real_finish(self)
@@ -157,6 +163,7 @@ MUTANTS: tuple[Mutant, ...] = (
                 Swap(module, "ordered_root", _tree_of_pairs)
                 for module in (execution, verify_blocks, compact, state_versions, transactions)
             ),
+            # These two hold the real `ordered_root` as a default argument, which patching a module does not reach.
             Swap(Reassembly, "__init__", _reassembly_with_ambiguous_root),
             Swap(Sync, "__init__", _sync_with_ambiguous_root),
         ),

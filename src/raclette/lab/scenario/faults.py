@@ -1,10 +1,14 @@
 """Parser of a scenario's `[[faults]]`, derived from the dataclasses of `sim.faults`.
 
-Each dataclass is a *kind* of fault, and its fields are the TOML keys. The field `lasting` is written `for`. Shares
-(`_ppm`) and durations (`_ns`) are written without the suffix; `node`, `a` and `b` are node numbers. The resulting
-`FaultPlan`s serve both the simulator and the *testbed*, which runs a scenario on real processes.
+Each dataclass is a *kind* of fault. Its fields become TOML keys, with parsers chosen by name and type, so that a new
+kind usually needs no code here. `lasting` is written `for`; shares (`_ppm`) and durations (`_ns`) lose their suffix.
 
-Each parser takes the TOML `value`, the key's `path` for errors, and the number of `nodes` in the scenario.
+`plan_faults` turns each entry (`FaultSection`, whose common keys are parsed already) into `FaultPlan`s. For example, a
+crash with `nodes = [1, 2]` and `repeat = 3` gives six plans, each with one `node`. Plans serve both the simulator and
+the *testbed*, which runs a scenario on real processes.
+
+Each parser (*reader*) takes the TOML `value`, the key's `path` for errors, and `nodes`. A parameter `nodes` is always
+the scenario's number of nodes, whereas the key `nodes` (`fault.nodes`) selects the affected ones.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -26,7 +30,7 @@ from raclette.sim.faults import FAULTS, Fault
 _DURATION_FIELDS = frozenset({"extra", "fsync", "skew"})
 # Fields that may be negative.
 _SIGNED_FIELDS = frozenset({"skew", "drift_ppm"})
-_NODE_FIELDS = frozenset({"node", "a", "b"})
+_NODE_FIELDS = frozenset({"node", "a", "b"})  # node numbers; `a` and `b` are the ends of a link
 # Fields of every kind, which `FaultSection` has parsed already.
 _COMMON_FIELDS = frozenset({"at", "lasting"})
 REST = "rest"
@@ -42,7 +46,7 @@ class FaultField:
     key: str
     name: str
     required: bool
-    default: Any
+    default: Any  # `dataclasses.MISSING` if the field is required or has a default factory
     accepted: str
     read: Callable[[Any, str, int], Any]
 
@@ -53,7 +57,7 @@ class FaultKind:
 
     name: str
     summary: str
-    cls: type[Any]
+    cls: type[Any]  # the simulator's dataclass
     keys: Mapping[str, FaultField]
     on_processes: bool | None
 
@@ -64,7 +68,7 @@ class FaultKind:
 
     @property
     def takes_nodes(self) -> bool:
-        """Whether it accepts `nodes`."""
+        """Whether it accepts the key `nodes`: as one fault per node, or as one fault with a field `nodes`."""
         return self.unfolds or "nodes" in self.keys
 
     @property
@@ -79,8 +83,8 @@ class FaultPlan:
 
     kind: str
     at: int
-    lasting: int
-    fields: Mapping[str, Any]
+    lasting: int  # 0: permanent
+    fields: Mapping[str, Any]  # the dataclass's other arguments, by field name
     path: str
 
     @property
@@ -120,7 +124,7 @@ def _fields_by_key(cls: Any) -> dict[str, FaultField]:
 
 
 def _reader_for_field(name: str, hint: Any) -> tuple[str, Callable[[Any, str, int], Any]]:
-    """Return a description of the accepted values, and their parser."""
+    """Return a description of the accepted values, and their parser. The first matching rule applies."""
     if name in _NODE_FIELDS:
         return "a node number", _read_node
     if name == "times":  # a slowdown factor
@@ -187,7 +191,10 @@ def _read_node_list(value: Any, path: str, nodes: int) -> tuple[int, ...]:
 
 
 def _read_groups(value: Any, path: str, nodes: int) -> tuple[tuple[int, ...], ...]:
-    """Parse groups: lists name nodes, counts and shares take the lowest free ones, "rest" takes all that remain."""
+    """Parse a partition's sides. Lists reserve their nodes first; then the others take the lowest free ones in turn.
+
+    With 5 nodes, `[2, [0], "rest"]` gives (1, 2), (0,), (3, 4). A share is of the number of all nodes, rounded down.
+    """
     if not isinstance(value, list) or len(value) < 2:
         raise ScenarioError(
             path, 'give a list of at least two groups; each is a list of node numbers, a count, "30%" or "rest"'
@@ -231,7 +238,7 @@ def _group_size(group: Any, path: str, nodes: int, free: int) -> int:
 def plan_faults(
     faults: Sequence[FaultSection], nodes: int, weights: Sequence[int], groups: Mapping[str, Sequence[int]], seed: int
 ) -> list[FaultPlan]:
-    """Return all faults in order, with `nodes` and `repeat` expanded. Raises ScenarioError.
+    """Return the faults in the entries' order, with `nodes` and `repeat` expanded. Raises ScenarioError.
 
     `weights` is each node's voting power, to which a selection such as "30%" refers. `groups` are the scenario's named
     lists of nodes. Repetitions begin `every` ns apart, and the faults of one repetition's nodes `stagger` ns apart.
@@ -261,7 +268,7 @@ def plan_faults(
                 for step, node in enumerate(chosen):
                     arguments = {**values, "node": node}
                     plans.append(FaultPlan(fault.kind, at + step * fault.stagger, fault.lasting, arguments, path))
-            elif chosen or fault.nodes is None:  # a share may select no node
+            elif chosen or fault.nodes is None:  # an empty selection, as from a small share, gives no fault
                 arguments = {**values, "nodes": chosen} if chosen else values
                 plans.append(FaultPlan(fault.kind, at, fault.lasting, arguments, path))
     return plans
@@ -289,6 +296,7 @@ def _read_details(kind: FaultKind, fault: FaultSection, path: str, nodes: int) -
             raise ScenarioError(f"{path}.node", "cannot be combined with nodes; remove one of the two keys")
         values[kind.keys[key].name] = kind.keys[key].read(value, f"{path}.{key}", nodes)
     for key, field in kind.keys.items():
+        # The key `nodes` stands in for a required `node`, which `plan_faults` fills in.
         if field.required and field.name not in values and not (key == "node" and has_nodes):
             raise ScenarioError(f"{path}.{key}", f"is missing; accepted is {field.accepted}")
     if not fault.lasting and kind.must_end:

@@ -1,8 +1,13 @@
 """Execution of a scenario's seeds, and their combined verdict. An exception is a violation and is not retried.
 
-The *fidelity* selects the simulator: whole nodes ("full"), only consensus engines ("engine"), or a
-mining *race* without a network ("instant"). *Checkers* watch a run and report violations; a violation's node or time is
--1 if it has none. A run is *beyond* if its Byzantine nodes exceed what the protocol tolerates.
+A scenario describes a simulation: protocol, network, load and faults. `run_scenario` hands its seeds to worker
+processes, `run_seed` turns each into an `Outcome`, and `verdict` merges the outcomes into one JSON object.
+
+- The *fidelity* selects the simulator: whole nodes ("full"), only consensus engines ("engine"), or a mining *race*
+  without a network ("instant").
+- *Checkers* watch a run and report violations; a violation's node or time is -1 if it has none. `agreed` means that
+  there was no violation of any kind. A scenario may expect some, for instance to demonstrate an attack.
+- A run is *beyond* if its Byzantine nodes (*liars*) exceed what the protocol tolerates.
 """
 
 from collections.abc import Callable, Sequence
@@ -41,7 +46,7 @@ class Outcome:
     """The result of running a scenario under one seed."""
 
     seed: int
-    report: dict[str, Any]  # totals and violations, from `SimReport.to_json()`
+    report: dict[str, Any]  # totals and violations, from `SimReport.to_json()`; an aborted run has no totals
     metrics: dict[str, float]
     record: RunRecord | None = None  # the timeline of blocks and transactions, if requested
     course: RunAnalysis = field(default_factory=RunAnalysis)  # a summary of the record, kept even without it
@@ -80,11 +85,12 @@ def run_seed(
     """Run one seed. A run without any block fails, whichever checkers are active. Raises ConfigError.
 
     Relative paths in the scenario start at `folder`. With whole nodes, `log` receives every entry, `before` the new
-    simulation and `after` the finished one.
+    simulation and `after` the finished one. `record` keeps the timeline, which is made anyway for the metrics.
     """
     # Called only for its check that any loaded custom code still matches its files.
     measured_code([scenario.protocol.name], [scenario.ledger])
     resolved = resolve(scenario, seed)  # draws hash power, stake, Byzantine nodes and faults
+    # Raises if the run is beyond, unless the scenario allows that or only unequal voting weights cause it.
     refuse_excess_liars(resolved)
     run_record: RunRecord | None
     try:
@@ -99,7 +105,7 @@ def run_seed(
             result, run_record = simulation.run(), simulation.record
             if after is not None:
                 after(simulation)
-    except ConfigError:
+    except ConfigError:  # a mistake in the scenario is no finding about the protocol
         raise
     except Exception as error:
         return _aborted_outcome(scenario, seed, EXCEPTION, f"{type(error).__name__}: {error}")
@@ -187,7 +193,7 @@ def run_scenario(
 
 
 def as_expected(scenario: Scenario, outcomes: Sequence[Outcome]) -> bool:
-    """Return whether exactly the checkers in `Scenario.expect` failed."""
+    """Return whether exactly the checkers in `Scenario.expect` failed, each under at least one seed."""
     failed = {violation["checker"] for outcome in outcomes for violation in outcome.violations}
     return failed == set(scenario.expected_violations)
 
@@ -196,20 +202,21 @@ def verdict(name: str, scenario: Scenario, outcomes: Sequence[Outcome]) -> dict[
     """Return the results for JSON. `runs` has all reports; a single run's keys are also at the top level."""
     single_run = outcomes[0].report | outcomes[0].committees if len(outcomes) == 1 else {}
     first_report, is_race = outcomes[0].report, scenario.fidelity == "instant"
+    # Stakes and liars depend on the seed, so `resolve` repeats each run's draws. The first reason stands for all.
     beyond_reason = next((reason for o in outcomes if (reason := resolve(scenario, o.seed).beyond)), "")
     metrics = summarise([outcome.metrics for outcome in outcomes])
     # For some mining attacks a paper's formula predicts a metric. Show that value beside the measured one.
     for metric, value in first_report.get("attack", {}).get("published", {}).items():
         if metric in metrics:
             metrics[metric]["published"] = value
-    digests = "".join(outcome.report["digest"] for outcome in outcomes)
+    digests = "".join(outcome.report["digest"] for outcome in outcomes)  # each is a hash that identifies a run
     setting_notes = seed_notes(scenario, [outcome.numbers | outcome.report for outcome in outcomes])
     return single_run | {
         "scenario": name,
         "title": scenario.title,
         # Sentences that sum up the runs.
         "answer": summarise_runs([o.report for o in outcomes], [o.course for o in outcomes], scenario),
-        "notes": [*setting_notes, *notes(scenario, metrics, len(outcomes))],
+        "notes": [*setting_notes, *notes(scenario, metrics, len(outcomes))],  # idle settings, doubtful metrics
         "protocol": scenario.protocol.name,
         "ledger": first_report["ledger"] if is_race else scenario.ledger,  # a race has no ledger
         "nodes": first_report["nodes"] if is_race else scenario.nodes,

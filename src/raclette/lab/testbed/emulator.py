@@ -4,8 +4,13 @@ Each node runs in a network namespace whose only route is its device. Packets ar
 model (latency, jitter, bandwidth of both ports), then delivered unless lost or blocked. TUN is the only kernel module
 needed.
 
-netem is more precise, but has one delay per queue and no per-pair Pareto tables, and sharing the simulator's model
-makes the two reports comparable. Loss differs: TCP retransmits a lost packet, while the simulator drops a whole frame.
+`_read` takes a packet from its sender's device. `_send` computes when it is *due*: its arrival if nothing else is being
+downloaded. `_queue` hands it to the receiver's *port*, which shares the download bandwidth among senders and so may
+delay it further. `_deliver_due` then writes it to the receiver's device. A *link* is one direction between two nodes.
+
+Linux's netem is more precise, but has one delay per queue and no per-pair Pareto tables of delays. Sharing the
+simulator's model also makes the reports of real and simulated runs comparable. Loss differs: TCP retransmits a lost
+packet, while the simulator drops a whole message.
 
 `namespaces.Namespaces` starts it as `python -m raclette.lab.testbed.emulator`. Commands and replies are JSON lines on
 standard input and output.
@@ -44,14 +49,14 @@ class Emulator:
     def __init__(
         self, devices: Mapping[int, int], addresses: Mapping[bytes, int], model: NetworkModel, seed: int
     ) -> None:
-        self.counts: Counter[str] = Counter()
+        self.counts: Counter[str] = Counter()  # "packets", "bytes", "lost", "overflow"; the first also indexes `_draw`
         self._devices = dict(devices)
         self._addresses = dict(addresses)
         self._model = model
         self._seed = seed
         # Heap of (monotonic ns, sequence number, receiver, packet). An entry without a packet calls `_advance_port`.
         self._due_heap: list[tuple[int, int, int, bytes | None]] = []
-        # By receiver: its port, which shares the download bandwidth among senders, and the port's last wake-up time.
+        # By receiver: its port, and the last wake-up that `_advance_port` scheduled, so as not to schedule it twice.
         self._ports: defaultdict[int, FairPort[bytes]] = defaultdict(FairPort)
         self._wake_at: dict[int, int] = {}
         self._queued_packets = 0  # packets in the heap and in the ports
@@ -61,7 +66,7 @@ class Emulator:
         # Neither counts packets that a fault reorders or adds.
         self._last_begin: dict[tuple[int, int], int] = {}
         self._last_arrival: dict[tuple[int, int], int] = {}
-        self._sequence = 0
+        self._sequence = 0  # keeps heap entries of equal time in the order of insertion
         self._sender_free_at: dict[int, int] = {}  # by sender: when it has finished sending its earlier packets
         # By link: the number of active faults that block it, and the delay (ns) that faults add.
         self._blocked: Counter[tuple[int, int]] = Counter()
@@ -87,8 +92,10 @@ class Emulator:
             for a, b in request["pairs"]:
                 self._blocked[a, b] += sign
         elif kind == "slow":
-            self._extra_delay_ns[request["a"], request["b"]] += sign * request["extra"]
+            self._extra_delay_ns[request["a"], request["b"]] += sign * request["extra"]  # from node "a" to node "b"
         elif kind == "impair":
+            # It covers the one "link", or else all links of "nodes", or all links if both are empty. Rates are in parts
+            # per million; "late_ns" bounds the delay of a reordered packet or a duplicate.
             impairment = Impairment(
                 LinkFaults(request["loss_ppm"], request["duplicate_ppm"], request["reorder_ppm"], request["late_ns"]),
                 frozenset(request["nodes"]),
@@ -132,7 +139,7 @@ class Emulator:
         send_start = max(now, self._sender_free_at.get(sender, 0))
         self._sender_free_at[sender] = send_start + upload_ns
         draw = self._draw
-        if self._blocked[sender, receiver] > 0:
+        if self._blocked[sender, receiver] > 0:  # a lost packet has still used the sender's bandwidth
             self.counts["lost"] += 1
             return
         delay = model.delay(sender, receiver, self._delay_draw(sender, receiver, send_start))
@@ -150,6 +157,7 @@ class Emulator:
                 reordered, arrival = True, arrival + (draw(8 * number + 3) * faults.reorder_ns >> 64)
             if draw(8 * number + 4) * MILLION >> 64 < faults.duplicate_ppm:
                 copy_delay = 1 + (draw(8 * number + 5) * faults.reorder_ns >> 64)
+        # The download overlaps the rest of the transfer: it starts so that an idle port finishes at `arrival`.
         receive_start = arrival - download_ns
         # Jitter alone must not let a packet overtake an earlier one on its link.
         if not reordered:
@@ -171,7 +179,7 @@ class Emulator:
             return self._draw(purpose=0)
         stream = _STREAM_LINK | sender << 24 | receiver
         link_key = draw64(self._seed, stream, 0)  # shifts this link's periods against those of other links
-        period_index = delay_number(link_key, self._delay_period_ns, start, number=0)
+        period_index = delay_number(link_key, self._delay_period_ns, start, number=0)  # a period makes `number` unused
         return draw64(self._seed, stream, period_index)
 
     def _queue(self, begin: int, receiver: int, transfer: Transfer[bytes]) -> None:
@@ -180,7 +188,8 @@ class Emulator:
             self.counts["overflow"] += 1
             return
         self._queued_packets += 1
-        # `left` is the time that the packet needs at the receiving port. With 0 it bypasses the port.
+        # `left` is the time that the packet needs at the receiving port; 0 if the model has no such port.
+        # Either the port holds the packet (`item`) and the heap only a wake-up, or the heap holds the packet.
         if transfer.left:
             self._ports[receiver].add(begin, transfer)
         self._schedule(transfer.due, receiver, None if transfer.left else transfer.item)

@@ -1,8 +1,11 @@
 """The input (*schedule*) of a latency test on a fault-free (*healthy*) network, and its generation from a seed.
 
-A schedule gives each node a position and a bandwidth, and lists *episodes*: batches of payments that are sent one after
-the other. `bursts` calls `draw_healthy`, and `run_schedule` runs the result. A failing schedule is shrunk by removing
-episodes and through `simpler`. A value that is repeated in a `random.choice` is drawn more often.
+Even without faults, a slow link or a full queue can hold up payments. To provoke that, a schedule gives each node a
+position and a bandwidth, and lists *episodes*: batches of payments, one batch after the other. A *burst* is an episode
+whose size is near one of a node's limits.
+
+The module `hunt.bursts` calls `draw_healthy`, and `run_schedule` runs the result. The numbers in the draws only tune
+the mix of tests; a value that is repeated in a `random.choice` is drawn more often.
 """
 
 from collections.abc import Iterator
@@ -20,7 +23,7 @@ from raclette.protocols import find_protocol
 
 _STREAM = 257  # selects one of the seed's independent random sequences
 ACCOUNTS = 100  # funded in genesis
-LEDGERS = ("bank", "evm", "coins")
+LEDGERS = ("bank", "evm", "coins")  # the chain's applications, from which a seed draws one
 _MEMPOOL_LIMITS = MempoolLimits()
 # Numbers of transactions at which a node reaches a limit: the largest nonce gap, the open requests to one peer, one
 # sender's share of the mempool, and the whole mempool.
@@ -86,7 +89,8 @@ class Episode:
 class HealthySchedule(Schedule):
     """One node for each of the `sites`; the last `observers` have no vote. Every hop takes at least `latency_ms`.
 
-    Validators are linked with each other. An observer is linked with all nodes, or with `observer_links` of them.
+    Validators are linked with each other. An observer is linked with `observer_links` nodes, or with all if that is 0.
+    The base class supports *shrinking*: a failing schedule is retried with fewer episodes, and in its `simpler` forms.
     """
 
     protocol: str
@@ -106,6 +110,7 @@ class HealthySchedule(Schedule):
         return len(self.sites)
 
     def simpler(self) -> Iterator["HealthySchedule"]:
+        """Yield a copy for each episode of several payments, in which that episode has half as many."""
         return self.with_one_simpler(lambda one: [replace(one, count=one.count // 2)] if one.count > 1 else [])
 
     def describe(self) -> list[str]:
@@ -116,7 +121,7 @@ class HealthySchedule(Schedule):
             *(f"episode {number}: {episode.describe()}" for number, episode in enumerate(self.episodes)),
         ]
 
-    def check(self, path: str) -> None:
+    def check(self, path: str) -> None:  # `path` prefixes the field's name in an error
         def check_range(key: str, minimum: int, maximum: int, *values: int) -> None:
             if not values or not minimum <= min(values) <= max(values) <= maximum:
                 raise ConfigError(f"{path}.{key}: {list(values)}; accepted are {minimum:,} to {maximum:,}")
@@ -150,6 +155,7 @@ def draw_healthy(protocol: str, seed: int) -> HealthySchedule:
     validators = 4 if is_costly else random.choice((4, 4, 4, 4, 5, 7, 10))
     observers = random.choice((0, 0, 1, 2))
     nodes, ledger = validators + observers, random.choice(LEDGERS)
+    # Each built-in ledger has a reserved range of seeds (`raclette hunt --ledger`), which overrides the draw.
     if (required_ledger := ledger_of_seed(seed)) and can_pay_on(required_ledger):
         ledger = required_ledger
     mbit_choices = random.choice(((100,), (100,), (20,), (1_000, 100, 20), (100, 100, 5)))
@@ -165,7 +171,7 @@ def draw_healthy(protocol: str, seed: int) -> HealthySchedule:
         tuple(episodes),
         ledger,
         observers,
-        # Without voters, the sparse topology would not link the miners with each other.
+        # `observer_links` selects a topology that fully links only the voters, and pure proof of work has none.
         observer_links=0 if entry.declared.final_by_work else observer_links,
         latency_ms=random.choice((1, 1, 1, 20)),
     )
@@ -195,6 +201,7 @@ def _draw_burst(random: Random, nodes: int, ledger: str) -> Episode:
     """
     # `held_max` limits the transactions that wait in the mempool for the output that they spend.
     limit = _MEMPOOL_LIMITS.held_max if has_outputs(ledger) else random.choice(_BURST_LIMITS)
+    # A single account can reach only the limits that lie within its share of the mempool.
     has_one_sender = not has_outputs(ledger) and limit <= _MEMPOOL_LIMITS.sender_count_max and random.chance(1, 2)
     return Episode(
         count=min(limit * random.between(80, 120) // 100, _COPIES_MAX // nodes),

@@ -1,17 +1,22 @@
 """Byzantine behaviours of a Simplex replica, which signs with its own key only.
 
-They are the cases that the proof in Chan & Pass 2023, section 3 must cover: two blocks in one iteration, votes for all
-of them, a dummy vote beside a finalize, a proposal that skips a notarized block, messages for other iterations; also
-false certificates, and small changes of single fields (Winter et al., OOPSLA 2023).
+Simplex runs in *iterations*, each with a leader that proposes a block. There are three kinds of `Vote`:
+
+- "vote" (phase `NOTARIZED`) supports the block, and "dummy" (`DUMMY`) skips the iteration after a timeout. A quorum of
+  either is a *notarization*, which ends the iteration. A proposal carries earlier notarizations as its *proofs*.
+- "finalize" (`FINALIZED`) follows a block's notarization, unless the replica voted dummy. A quorum makes it final.
+
+The behaviours are the cases that the proof in Chan & Pass 2023, section 3 must cover: two blocks in one iteration,
+votes for all of them, a dummy vote beside a finalize, a proposal that skips a notarized block, messages for other
+iterations; also false certificates, and small changes of single fields (Winter et al., OOPSLA 2023).
 
 The replica's engine runs unmodified. A *lie* replaces a message that it sends, a *retort* answers a received message,
 and a *forgery* is made on request. The base class supplies `changed` (copy a message with other fields and sign it),
-`remember` (store in a bounded dictionary), `hashes` (the block hashes seen so far) and the generic lies.
+`with_block` and `with_header` (the same for a proposal), `remember` (store in a bounded dictionary), `hashes` (the
+block hashes that `note_block` recorded), `core` (the engine's state) and `me` (this replica's number).
 
-`core` is the engine's state. A vote's phase is `NOTARIZED` for a block, `DUMMY` after a timeout, or `FINALIZED`; a
-*notarization* is a quorum of either of the first two. A *claim* is a signature with its author and digest. `me` is this
-replica's number. A `Status` has three iterations: the current one, that of the last `final` block, and the first later
-one without a certificate (`gap`). A proposal's *proofs* are the notarizations that it carries.
+A *claim* is a signature with its author and digest. A `Status` has three iterations: the current one, that of the last
+`final` block, and the first later one without a certificate (`gap`).
 """
 
 from collections.abc import Mapping, Sequence
@@ -27,8 +32,8 @@ from raclette.protocols.simplex.messages import Finalized, Notarized, Proposal, 
 from raclette.protocols.simplex.statements import DUMMY_HASH, Certificate, Phase, extra_data, iteration_of
 from raclette.sim.harness.adversary import FAR, CommitteeAdversary, Position, below
 
-_VOTES = ("vote", "finalize")
-# Name of each lie -> the kinds of messages that it can replace.
+_VOTES = ("vote", "finalize")  # the kinds that name a real block
+# Name of each lie -> the kinds of messages that it can replace. The base class implements those that `lies` omits.
 LIES: Mapping[str, Sequence[str]] = {
     "other-block": ("proposal", *_VOTES),
     "both-blocks": ("proposal", *_VOTES),
@@ -67,7 +72,7 @@ class SimplexAdversary(CommitteeAdversary[Core]):
     ACCEPTED = ("stale-certificate", "finalizes-too-early", "gives-up", "boast", "vote-of-a-far-iteration")
     PROPOSALS = (Proposal,)
     UNKNOWN_HASH = b"\x01" * 32  # for false votes if no other block is known; zeros would name the dummy block
-    votes = ("vote", "dummy", "finalize")
+    votes = ("vote", "dummy", "finalize")  # for `sim.liars.withhold_votes`, in the order of casting
 
     def prepare(self) -> None:
         """Initialise the adversary's memory of earlier messages."""
@@ -139,6 +144,7 @@ class SimplexAdversary(CommitteeAdversary[Core]):
         return super().lies(name, message)
 
     def false_header(self, name: str, header: Header) -> Header:
+        """Alter a proposed header for the base class's `lies`; "foreign-author" names a random member as its author."""
         if name == "foreign-author":
             author = self.random.choice(self.core.committee.ids)
             return replace(header, extra_data=extra_data(author, iteration_of(header)))
@@ -147,8 +153,8 @@ class SimplexAdversary(CommitteeAdversary[Core]):
     def _on_other_parent(self, proposal: Proposal, block: Block, *, sideways: bool) -> Message:
         """Move the proposal onto another parent, and attach the last eight notarizations seen.
 
-        With `sideways` that is any known block of an earlier iteration. Otherwise it is an ancestor of the parent, not
-        below the final block; or, if there is none, one up to three blocks below the parent.
+        With `sideways` that is any other known block of an earlier iteration, if there is one. Otherwise it is an
+        ancestor of the parent, not below the final block; or, failing that, one up to three blocks below the parent.
         """
         chain = self.core.chain
         parent = chain.header(proposal.header.parent_hash)
@@ -167,14 +173,14 @@ class SimplexAdversary(CommitteeAdversary[Core]):
         return self.with_header(shown, moved(proposal.header, parent, block.transactions))
 
     def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
-        """Return the fields to mutate: a number moves by one, a tuple loses or repeats an entry, a hash is swapped."""
+        """Map mutable fields to other values. With `()`, a number moves by 1, a tuple drops or repeats an item."""
         hashes = () if message.kind == "dummy" else self.hashes()
         return {"iteration": (), "final": (), "gap": (), "certificates": (), "block_hash": hashes}
 
     def rival(self, message: Any, rivals: dict[bytes, Any]) -> Message | None:
         """Return a message that conflicts with an own one; for a dummy vote, FINALIZE of a block of its iteration."""
         if message.kind != "dummy" or not self.is_own(message):
-            return super().rival(message, rivals)
+            return super().rival(message, rivals)  # `rivals`: block hash -> competing header, shared by all liars
         slot = self.core.slots.get(message.iteration)  # the votes received in that iteration
         voted = list(slot.votes[Phase.NOTARIZED].values()) if slot is not None else []
         return self._sign_vote(Phase.FINALIZED, message.iteration, voted[0].block_hash) if voted else None
@@ -207,6 +213,7 @@ class SimplexAdversary(CommitteeAdversary[Core]):
                 vote = self._sign_vote(random.choice(tuple(Phase)), iteration, random.bytes(32))
                 # `name` selects the alleged signers, which all get this replica's signature.
                 votes = self.false_votes(name, vote.claim.signature)
+                # `proof`, the certificate's claims, is not sent: the receiver derives it when it decodes.
                 return Notarized(Certificate(vote.phase, iteration, vote.block_hash, votes), proof=())
             case "relabelled-certificate" if old := [one for one in self.certificates if one.phase is Phase.NOTARIZED]:
                 genuine = random.choice(old)

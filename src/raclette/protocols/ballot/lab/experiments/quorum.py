@@ -1,13 +1,18 @@
 """Experiment: how forks and double spends in the `ballot` protocol depend on its quorum q.
 
-Below q = 1/2, both sides of a partition elect chains, and one is reverted. From 1/2 on, a new network (voting version
-2) tolerates Byzantine voters (*liars*) with (2q - 1) / 3 of the stake. Version 1 tolerates 2q - 1 of the weight if its
-parameter `faults` is raised to that, but a split vote can then stall it. BAL-n are rules of spec/ballot.md.
+In `ballot`, miners propose blocks, and stakeholders elect one once the turnout exceeds the share q.
+Below q = 1/2, both sides of a partition can elect chains, and one is reverted. The *safe quorum*, from which no block
+is reverted, depends on the share f of the weight that Byzantine voters (*liars*) have, and on the voting rules:
 
-`spenders` simulates full nodes with a partition every minute and liars that vote and pay twice, and returns one
-`RunResult` for each run. Each chain is then audited by re-execution from genesis. A `Row` of the result is one
-measurement with its verdict: `compare_to_bounds` and `compare` take its name, parameters, value and 95 % interval, and
-`grounds` explains the verdict.
+- Version 2, which a newly created network uses, is safe from q = (1 + 3f) / 2.
+- Version 1 is safe from q = (1 + f) / 2 if `faults`, its assumed share, is raised to f; a split vote can stall it.
+
+`Spenders` simulates full nodes with a partition every minute and liars that vote and pay twice, and then audits the
+chain by re-execution from genesis. The experiment requires a clean audit at every quorum, no reverted block or double
+spend from the safe quorum on, and some reverted block below 1/2. Stalls are only counted.
+
+A `Row` is one measurement with its verdict: `compare_to_bounds` and `compare` take its name, parameters, value and 95 %
+interval (a single point for a count), and `grounds` explains the verdict. BAL-n are rules of spec/ballot.md.
 """
 
 from collections.abc import Sequence
@@ -22,7 +27,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.protocols.ballot.lab.experiments.spenders import RunResult, Spenders, config_of
 from raclette.protocols.ballot.weights import band_weight
 
-SAFETY = Paper("raclette docs ballot", "Safety by quorum")
+SAFETY = Paper("raclette docs ballot", "Safety by quorum")  # the document and section that the rows cite
 # Quorums are exact fractions in the protocol, so a setting is rounded to a fraction with at most this denominator.
 DENOMINATOR_MAX = 100
 HALF = Fraction(1, 2)
@@ -82,7 +87,7 @@ def _run_once(settings: Settings, quorum: Fraction, number: int) -> RunResult:
         quorum,
         nodes=nodes,
         liars=liars,
-        faults=faults if settings.whole("voting_version") == 1 else None,
+        faults=faults if settings.whole("voting_version") == 1 else None,  # None selects version 2
         apart=nodes // 2,  # the nodes that each partition cuts off
         blocks=settings.whole("blocks"),
         seed=point_seed(settings.seed, float(quorum), number),
@@ -96,7 +101,7 @@ def liar_share(nodes: int, liars: int, version: int) -> Fraction:
     Voting version 1 gives a voter one of three weights (bands) by its rank; version 2 weighs by stake.
     """
     weights = [band_weight(rank, nodes) if version == 1 else 1 + rank for rank in range(nodes)]
-    first = (nodes - liars) // 2
+    first = (nodes - liars) // 2  # must match the choice of liars in `config_of`
     return Fraction(sum(weights[first : first + liars]), sum(weights))
 
 
@@ -108,11 +113,13 @@ def safe_quorum(settings: Settings, version: int) -> Fraction:
 
 def _rows_of_quorum(settings: Settings, quorum: Fraction, results: Sequence[RunResult]) -> list[Row]:
     """Return the rows of one quorum: reverted (stale) blocks, double spends, and safety violations."""
-    at = {"quorum": float(quorum)}
+    at = {"quorum": float(quorum)}  # the rows' parameters, which place them on the figure's x axis
+    # `blocks` counts only the surviving chain; `stale` blocks were adopted and then reverted.
     stale, adopted = [result.stale for result in results], [result.stale + result.blocks for result in results]
     attempted = [result.attempted for result in results]
     rows = [_rate_row(settings, FORKS, at, stale, adopted, quorum)]
     for confirmations in settings.wholes("confirmations"):
+        # A double spend succeeds if an honest node saw one payment this deep, and the surviving chain has the other.
         hits = [result.succeeded[confirmations] for result in results]
         rows.append(_rate_row(settings, double_spend_label(confirmations), at, hits, attempted, quorum))
     # `broken` describes a run's safety violations; the first of each run is quoted.
@@ -160,7 +167,7 @@ def double_spend_label(confirmations: int) -> str:
 def _rate_row(
     settings: Settings, quantity: str, at: dict[str, float], hits: list[int], attempts: list[int], quorum: Fraction
 ) -> Row:
-    """Return the row of the rate `hits` / `attempts`. It must be 0 if the quorum is safe; otherwise any value passes.
+    """Return the row of the rate `hits` / `attempts`. It must be 0 if the quorum is safe; otherwise it is not judged.
 
     Both lists have one count for each run. Hits come in bursts during partitions, so an interval needs several runs.
     """
