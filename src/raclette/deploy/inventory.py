@@ -1,7 +1,10 @@
 """Reads the inventory: the TOML file that lists the machines on which nodes are started over SSH.
 
-It has `hosts`, and `control`: the address of this machine as the hosts see it. The file is written by hand, so it
-accepts the notations of SSH and shells. `remote_hosts` starts the nodes.
+    control = "10.0.0.1"
+    hosts = ["ann@10.0.0.2", { ssh = "ann@big.example:2222", slots = 4 }]
+
+The file is written by hand and passed as `--hosts`, so it accepts the notations of SSH and shells, and `read_inventory`
+rewords pydantic's errors as advice. The module `remote_hosts` starts the nodes where `place_nodes` puts them.
 """
 
 import re
@@ -21,16 +24,17 @@ from raclette.protocols.parameters import accepts
 from raclette.store.text_files import read_text, read_toml
 from raclette.system.shell import quote
 
-# Peers, RPC and metrics.
+# Each node gets consecutive ports for its peers, RPC and metrics.
 PORTS_PER_NODE = 3
 # `user@host:port`, as ssh's own ssh:// has it; an IPv6 address needs brackets if a port follows. Neither user nor host
-# may begin with "-", which ssh would read as an option.
+# may begin with "-", which ssh would read as an option. The group "user" includes the "@". The alternatives of "host"
+# are an address in brackets, a name or IPv4 address, and a bare IPv6 address.
 _SSH = re.compile(
     r"(?:ssh://)?(?P<user>[^-@\s][^@\s]*@)?"
     r"(?P<host>\[[^\]\s]+\]|[^-\s:@/\[\]][^\s:@/\[\]]*|[0-9a-fA-F]*:[0-9a-fA-F:.]*:[^\s@/]*)"
     r"(?::(?P<port>\d+))?/?"
 )
-# The host's home folder; other variables cannot be expanded from here.
+# A leading $HOME or ${HOME}, the only variable that a remote path may contain.
 _HOME = re.compile(r"^\$(?:HOME|\{HOME\})(?=/|$)")
 
 
@@ -41,18 +45,16 @@ def _ssh_host_name(values: dict[str, Any]) -> str:
 
 
 class Host(BaseModel):
-    """One machine, with its SSH destination, its path to `raclette` and `slots` for that many nodes.
-
-    `address` is where other hosts reach it, if that differs from the SSH host.
-    """
+    """One machine that runs nodes. A plain string in the file stands for a table with only `ssh`."""
 
     model_config = ConfigDict(extra="forbid", frozen=True, str_strip_whitespace=True)
-    ssh: str
+    ssh: str  # [user@]host[:port]; must precede `address`, whose default is its host
+    # Where the other machines reach this one.
     address: str = Field(default_factory=_ssh_host_name, validate_default=True)
-    raclette: str = "raclette"
-    folder: str = "/tmp/raclette-testbed"
-    first_port: int = Field(default=17_100, ge=1_024, le=60_000)
-    slots: int = Field(default=1, ge=1, le=1_000)
+    raclette: str = "raclette"  # the program on that machine: a path, or a name in its PATH
+    folder: str = "/tmp/raclette-testbed"  # on that machine; each node gets a subfolder
+    first_port: int = Field(default=17_100, ge=1_024, le=60_000)  # of its first node; the other nodes' ports follow
+    slots: int = Field(default=1, ge=1, le=1_000)  # the most nodes that it may run
 
     @model_validator(mode="before")
     @classmethod
@@ -100,7 +102,7 @@ class Inventory(BaseModel):
     """The contents of an inventory file."""
 
     model_config = ConfigDict(extra="forbid", frozen=True, str_strip_whitespace=True)
-    control: str
+    control: str  # the address at which the hosts reach this machine, which starts the nodes
     hosts: tuple[Host, ...] = Field(min_length=1)
 
     @field_validator("hosts", mode="before")
@@ -118,11 +120,11 @@ def _plain_host(text: str) -> str:
     """Validate a host and strip IPv6 brackets. Raises ValueError."""
     plain = text.strip("[]")
     try:
-        if is_malformed_ip(plain):
+        if is_malformed_ip(plain):  # such as 10.0.1, which could pass for a host name
             raise ValueError
         if ":" in plain:
-            IPv6Address(plain)
-        parse_host_port(host_and_port(plain, 0))
+            IPv6Address(plain)  # raises for any other use of a colon, such as host:port
+        parse_host_port(host_and_port(plain, 0))  # only checks the syntax; the port is a dummy
     except (ConfigError, ValueError):
         raise ValueError("accepted: a host name or IP address, without a port") from None
     return plain
@@ -134,8 +136,8 @@ def read_inventory(path: Path) -> Inventory:
         return Inventory.model_validate(read_toml(path))
     except OSError as error:
         raise ConfigError(f"--hosts {path}: {error.strerror}") from None
-    except TextError as error:
-        if not has_inventory(read_text(path)):
+    except TextError as error:  # not valid text or TOML
+        if not has_inventory(read_text(path)):  # neither key occurs, so take it for a list of host names
             raise ConfigError(
                 f"--hosts {path}: a plain list is not enough here; write a TOML file with `control` and `hosts`"
             ) from None
@@ -155,13 +157,14 @@ _REQUIRED_KEYS = {
 
 def _is_secondary(detail: Any) -> bool:
     """Return whether this error only results from another one, such as no address because `ssh` is invalid."""
+    # pydantic counts only valid entries, so it also calls a non-empty `hosts` too short if all are invalid.
     all_hosts_invalid = detail["type"] == "too_short" and bool(detail["input"])
     return all_hosts_invalid or detail["type"] == "default_factory_not_called"
 
 
 def _explain(detail: Any) -> str:
-    """Describe one of pydantic's validation errors for the user."""
-    where, key = ".".join(map(str, detail["loc"])), str(detail["loc"][-1])  # "loc" is the path to the key
+    """Describe one entry of `ValidationError.errors()` for the user, with the keys or values that are accepted."""
+    where, key = ".".join(map(str, detail["loc"])), str(detail["loc"][-1])  # such as "hosts.0.ssh" and "ssh"
     if detail["type"] == "missing":
         return f"{where}: missing; add {_REQUIRED_KEYS[key]}"
     if detail["type"] == "extra_forbidden":
@@ -171,7 +174,10 @@ def _explain(detail: Any) -> str:
 
 
 def place_nodes(hosts: Sequence[Host], nodes: int) -> list[tuple[Host, int]]:
-    """Assign a host and a first port to each node, round-robin within the slots. Raises ConfigError."""
+    """Return (host, first port) for each node, going round the hosts that have a free slot. Raises ConfigError.
+
+    With 2 slots on A and 1 on B, three nodes get (A, 17100), (B, 17100) and (A, 17103).
+    """
     total_slots = sum(host.slots for host in hosts)
     if total_slots < nodes:
         raise ConfigError(
@@ -184,6 +190,7 @@ def place_nodes(hosts: Sequence[Host], nodes: int) -> list[tuple[Host, int]]:
         free = [host for host in hosts if slot < host.slots]
         placements += [(host, host.first_port + PORTS_PER_NODE * slot) for host in free][: nodes - len(placements)]
         slot += 1
+    # Two entries may name the same machine, with overlapping ports.
     taken = [(host.address, port + offset) for host, port in placements for offset in range(PORTS_PER_NODE)]
     if duplicate := next((endpoint for endpoint in taken if taken.count(endpoint) > 1), None):
         raise ConfigError(

@@ -1,8 +1,11 @@
-"""Test-only RPC methods for node information, logging, the fork URL and `anvil_reset`.
+"""RPC methods with which test tools inspect and reset the development chain `raclette dev`.
 
-`rpc_table` registers them. A *fork* continues a remote node's chain, whose state is `DevChain.origin`; on other chains,
-`origin` is None. `origin.node` is the client of that node, or None if the fork reads only from its cache. The handlers'
-docstrings appear in the RPC reference.
+They imitate the methods of Anvil and Hardhat, two other development chains, whose names and JSON keys the tools expect.
+`rpc_table` calls `InfoMethods.register`. The handlers' docstrings appear in the RPC reference.
+
+A *fork* is a local chain that continues a remote one from some block, and fetches its state on demand through
+`DevChain.origin`. On other chains, `origin` is None. `origin.node` is the client of the remote node, or None if the
+fork reads only from its cache. A *hard fork* is unrelated: a version of Ethereum's rules.
 """
 
 import platform
@@ -30,26 +33,31 @@ from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 from raclette.store.memory import MemoryStore
 from raclette.version import VERSION
 
-# Longest chain that a reset rolls back (half a millisecond per block); a longer one is replaced by a new chain.
+# Most blocks that a reset undoes in memory, at half a millisecond each. A longer chain is replaced by a new one. A
+# chain on disk is always rolled back, since its replacement would be in memory.
 WAY_BACK_MAX = 1_000
 
 
 class ForkOptions(NamedTuple):
-    """Fork options of `anvil_reset`. None: the current URL, and the latest block."""
+    """The fork that `anvil_reset` should start. In place of this tuple, None asks for a chain that is no fork."""
 
-    url: str | None = None
-    block: int | None = None
+    url: str | None = None  # None: the current fork's URL
+    block: int | None = None  # the remote block to continue from; None: the latest
 
 
 class InfoMethods:
-    """Handlers of these methods. `plan` is for chains made by a reset; `warn` gets a forked node's errors."""
+    """The handlers. Each takes the request's `Context`, then the parameters that `register` declares.
+
+    `backend` serves the current chain. `plan` holds the start-up options (chain id, test accounts and so on), from
+    which a reset makes a new genesis. `warn` shows the user a problem with the remote node.
+    """
 
     def __init__(self, backend: DevBackend, plan: Plan, warn: Callable[[str], None]) -> None:
         self._backend, self._plan, self._warn = backend, plan, warn
 
     @property
     def _dev(self) -> DevChain:
-        return self._backend.dev
+        return self._backend.dev  # read anew each time, since a reset may replace the chain
 
     def client_version(self, _: Context) -> str:
         """Return the client version. Tools detect support for test-only methods by its first word."""
@@ -59,7 +67,7 @@ class InfoMethods:
     def node_info(self, context: Context) -> dict[str, Any]:
         """Return the head, the next block's rules and fees, and the fork configuration."""
         dev, head, origin = self._dev, self._dev.head, self._dev.origin
-        next_block = terms_after(dev.ledger, head)
+        next_block = terms_after(dev.ledger, head)  # its base fee and gas limit
         return {
             "currentBlockNumber": hex(head.number),
             "currentBlockTimestamp": head.timestamp,
@@ -101,17 +109,17 @@ class InfoMethods:
         self._backend.logging_enabled = wanted
 
     def _with_console_output(self, handler: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
-        """Wrap a call handler so that it also reports the contracts' console output."""
+        """Wrap the handler of `eth_call` so that it also reports what contracts print with Hardhat's `console.log`."""
 
         @wraps(handler)
         async def answer(context: Context, *arguments: Any) -> Any:
             ledger = self._dev.ledger
-            ledger.console_call = None
+            ledger.console_call = None  # forget an earlier request's call
             try:
                 return await handler(context, *arguments)
             finally:
                 # The ledger records a call that used `console.log`. Trace that call again, on a throwaway overlay of
-                # its state, to collect the output.
+                # its state, to collect the output. `lookup.trace` runs the function in the server's tracing thread.
                 if ledger.console_call is not None and self._backend.logging_enabled:
                     message, block_context, state = ledger.console_call
                     overlay = overlay_with_overrides(state, {})
@@ -134,7 +142,8 @@ class InfoMethods:
 
     async def reset(self, context: Context, wanted: ForkOptions | None) -> None:
         """Reset to an empty chain, or to a fork given as `{"forking": {"jsonRpcUrl": …, "blockNumber": …}}`."""
-        if wanted == ForkOptions() and self._dev.origin is None:  # viem sends empty fork options by default
+        # The client library viem sends empty fork options by default. Without a fork, they mean a plain reset.
+        if wanted == ForkOptions() and self._dev.origin is None:
             wanted = None
         dev = self._dev
         # Neither the old nor the new chain is a fork, so the genesis stays.
@@ -150,6 +159,8 @@ class InfoMethods:
             raise invalid_parameters(
                 "invalid argument 0: a chain started with --folder cannot change its fork; start a new chain instead"
             )
+        # Unless the user chose a chain id, ending a fork keeps the current one. A new fork gets the unchanged
+        # `self._plan` instead, and so defaults to the remote chain's id.
         plan = replace(self._plan, chain_id=self._plan.chain_id or dev.ledger.chain_id)
         if wanted is None:
             await self._backend.replace_chain(DevChain(make_genesis(plan)))
@@ -165,7 +176,11 @@ class InfoMethods:
         await self._backend.replace_chain(DevChain(genesis, origin=origin))
 
     def register(self, table: MethodTable) -> None:
-        """Add these methods. With the prefixes "anvil hardhat", a method is both `anvil_NAME` and `hardhat_NAME`."""
+        """Add these methods to `table`, which must already have `eth_call`.
+
+        With the prefixes "anvil hardhat", a method is both `anvil_NAME` and `hardhat_NAME`. `Reads.NODE` keeps a fork
+        from forwarding a request. A `Parameter` takes a name, a type and optionally a default.
+        """
         table.add("web3_clientVersion", Reads.NODE, returns="text")(self.client_version)
         eth_call = table.methods["eth_call"]
         table.methods["eth_call"] = replace(eth_call, handler=self._with_console_output(eth_call.handler))
@@ -177,6 +192,7 @@ class InfoMethods:
 
 
 def _rpc_error(error: ConfigError | ForkError) -> Exception:
+    """Convert a failure of the remote node (ForkError) or a bad argument (ConfigError) to an RPC error."""
     return refusal(error) if isinstance(error, ForkError) else invalid_parameters(f"invalid argument 0: {error}")
 
 
@@ -184,7 +200,7 @@ def _read_forking(options: Any) -> ForkOptions | None:
     """Parse the reset options; None means no fork. Raises ValueError."""
     if not options:
         return None
-    # The fields are either under "forking" or at the top level.
+    # The fields are either under "forking" or at the top level. `read_object` drops all but the named keys.
     forking = read_object(options, ("forking",)).get("forking", options) if isinstance(options, dict) else None
     if not isinstance(forking, dict):
         raise ValueError('expected an object such as {"forking": {"jsonRpcUrl": …, "blockNumber": …}}')
@@ -194,6 +210,7 @@ def _read_forking(options: Any) -> ForkOptions | None:
     return ForkOptions(None if url is None else str(url), number)
 
 
+# The type of the reset's parameter: its name and description in the RPC reference, and its parser.
 FORKING = Kind(
     "forking", "An object with `jsonRpcUrl` and `blockNumber`, alone or under `forking`.", _read_forking, example={}
 )

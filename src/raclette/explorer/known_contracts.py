@@ -1,8 +1,14 @@
 """Lookup of contract names, ABIs and sources in compiler artifacts.
 
-Names and functions are public only if they come from a trusted artifact that matches the code (in the operator's
-folders, or bundled with Raclette), or if the code verifies them: it embeds the hash of the compiler's metadata, which
-holds the name, the ABI and the source hashes. Other uploads are visible only to the uploader (`visitors`).
+The chain holds only a contract's bytecode. To show more, the block explorer needs an *artifact*: the compiler's output
+(`Compiled`). Any visitor can upload one, and could lie in it, so only two kinds are shown to everybody:
+
+- *Trusted*: it is in the node operator's folders or bundled with Raclette, and its bytecode matches the chain's.
+- *Verified* ("proven" in names): the chain's bytecode embeds the hash of the artifact's *metadata*, the compiler's JSON
+  with the name, the ABI and the hash of each source file. Only hashes are compared; nothing is recompiled.
+
+`ArtifactIndex.find` searches both kinds, and `publish_verified` adds uploads. The module `visitors` keeps unverified
+uploads, which only the uploader sees.
 """
 
 import json
@@ -29,17 +35,18 @@ FILES_MAX = 5_000
 FILE_BYTES_MAX = 16 * MEBIBYTE
 # Most bytes of verified uploads, in memory and on disk: a few hundred contracts.
 PROVEN_BYTES_MAX = 16 * MEBIBYTE
-# Most lookups cached.
+# Limits the cache of successful lookups, which drops its oldest, and that of failed ones, which is emptied.
 KNOWN_MAX = 1_000
 # Seconds before a failed lookup is repeated.
 RETRY_AFTER_S = 2.0
 NAME_LENGTH_MAX = 60
-# Names of uploaded files end with their digest. Such files count only if a contract's code verifies them.
+# Saved uploads share a folder with the operator's files. A file counts as an upload, and so is not trusted, if its name
+# ends with the `_digest` of its text.
 _UPLOAD_NAME = re.compile(r"-([0-9a-f]{12})\.(?:json|sol|vy)$")
 
 
 class KnownContract(NamedTuple):
-    """A contract whose artifact matches its code. `sources` are verified."""
+    """What may be shown of a contract: its name, ABI and source texts by file name (verified or bundled ones only)."""
 
     name: str
     interface: Interface
@@ -47,14 +54,11 @@ class KnownContract(NamedTuple):
 
 
 class _File(NamedTuple):
-    """The contracts in one file, and its modification time in ns (`changed`).
+    """A parsed file of the searched folders."""
 
-    `size` is the bytes of a saved upload. It is 0 for the operator's files, which marks them as trusted.
-    """
-
-    changed: int
-    size: int
-    contracts: list[Compiled]
+    changed: int  # modification time in ns
+    size: int  # bytes charged to PROVEN_BYTES_MAX: non-zero for an upload, so 0 marks the contracts as trusted
+    contracts: list[Compiled]  # empty if the file is unrelated, invalid or too large
 
 
 class ArtifactIndex:
@@ -79,7 +83,8 @@ class ArtifactIndex:
     def find(self, code: bytes) -> KnownContract | None:
         """Return the contract with this code, or None."""
         digest = keccak256(code)
-        # Do not search for known code, or for code whose search has failed a moment ago.
+        # Do not search for known code, or for code whose search has failed a moment ago. The default time is old
+        # enough to let a first search through.
         if digest in self._known or monotonic() - self._missed_at.get(digest, -RETRY_AFTER_S) < RETRY_AFTER_S:
             return self._known.get(digest)
         known = self._search(code)
@@ -98,6 +103,7 @@ class ArtifactIndex:
         trusted = [one for file in files if not file.size for one in file.contracts]
         uploads = [*self._proven, *(one for file in files if file.size for one in file.contracts)]
         matching = next((one for one in (*trusted, *self._bundled) if one.runtime.matches(code)), None)
+        # Bundled sources are shown as they are. All others must be verified, even those of a trusted artifact.
         if matching is not None and any(matching is one for one in self._bundled):
             return KnownContract(matching.name, matching.interface, dict(matching.sources))
         proven = verify_contract(code, (*trusted, *uploads))
@@ -106,7 +112,7 @@ class ArtifactIndex:
         return KnownContract(matching.name, matching.interface, proven.sources if proven else {})
 
     def publish_verified(self, code: bytes, uploads: Sequence[Compiled]) -> None:
-        """Publish the parts of an upload that the contract's code verifies."""
+        """Make `find` return the parts of `uploads` that `code` verifies, and save them if there is a folder."""
         verified = verify_contract(code, uploads)
         metadata = next((one.metadata for one in uploads if one.metadata and matches_metadata(code, one.metadata)), "")
         if verified is None:
@@ -121,13 +127,14 @@ class ArtifactIndex:
         self._proven.append(artifact)
         while sum(map(_size, self._proven)) > PROVEN_BYTES_MAX:
             self._proven.pop(0)
+        # Other bytecode may embed the same metadata hash, so any cached result may be outdated.
         self._known.clear()
         self._missed_at.clear()
         if self._upload_folder is not None:
             _save_upload(self._upload_folder, artifact)
 
     def _scan_folders(self) -> Iterator[_File]:
-        """Yield the artifact files, parsing only those that changed."""
+        """Yield the artifact files, parsing only those that changed. Exhausting the iterator updates `_files`."""
         current_files = {}
         upload_bytes_left = PROVEN_BYTES_MAX
         for path in self._paths():
@@ -140,7 +147,7 @@ class ArtifactIndex:
             except OSError:  # deleted meanwhile, or not readable
                 continue
             upload_bytes_left -= file.size
-            if upload_bytes_left >= 0:
+            if upload_bytes_left >= 0:  # once it is negative, all later files are left out, trusted ones too
                 current_files[path] = file
                 yield file
         self._files = current_files
@@ -162,12 +169,12 @@ def verify_contract(code: bytes, files: Iterable[Compiled]) -> KnownContract | N
     metadata = next((one.metadata for one in files if one.metadata and matches_metadata(code, one.metadata)), None)
     if metadata is None:
         return None
-    # The index keeps sources of the same name apart.
+    # `proven_sources` matches texts by hash and names them as the metadata does, so these keys need only be unique.
     texts = {f"{index}/{name}": text for index, one in enumerate(files) for name, text in one.sources.items()}
     name, abi = name_and_abi_of(metadata)
     try:
         interface = Interface(abi)
-    except Misuse:
+    except Misuse:  # a malformed ABI; the name and the sources are still verified
         interface = Interface([])
     return KnownContract(printable(name), interface, proven_sources(code, metadata, texts))
 
@@ -180,7 +187,7 @@ def printable(name: str) -> str:
 def parse_upload(text: str, name: str) -> list[Compiled]:
     """Parse an uploaded artifact or source file. Raises ConfigError."""
     if name.endswith((".sol", ".vy")):
-        return [Compiled("", b"", Interface([]), sources={name: text})]
+        return [Compiled("", b"", Interface([]), sources={name: text})]  # only a source: no name, bytecode or ABI
     try:
         contracts = parse_contracts(text, name)
     except Misuse as error:
@@ -195,7 +202,7 @@ def _size(artifact: Compiled) -> int:
 
 
 def _save_upload(folder: Path, artifact: Compiled) -> None:
-    """Save a contract under a content-derived name, so that nothing is overwritten; skip if the folder is full."""
+    """Save an artifact under a name that marks it as an upload, unless saved uploads would pass PROVEN_BYTES_MAX."""
     sources = {name: {"content": text} for name, text in artifact.sources.items()}
     _, abi = name_and_abi_of(artifact.metadata)
     text = json.dumps(

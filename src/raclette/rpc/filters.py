@@ -1,8 +1,11 @@
 """Polling filters for clients without a WebSocket. Source: geth's eth/filters.
 
-Block and log filters store only the blocks reported last; changes are computed when the client polls.
+A client installs a filter in the server's `Filters` (`eth_newFilter` and its relatives), then polls it by id for what
+is new. A filter of pending transactions buffers their hashes. Block and log filters buffer no results: each remembers
+its `_Position` in the chain, and a poll compares that with the *canonical* branch, which the node now follows.
 
-The handlers of `eth_newFilter` and its relatives install filters in the server's `Filters`.
+If the last poll saw blocks A-B-C and the chain has reorganised to A-D-E, then C and B are *removed*, and D and E
+*added*. A log filter reports the logs of all four, and a block filter only the hashes of D and E.
 """
 
 import asyncio
@@ -28,7 +31,7 @@ from raclette.rpc.table import Context
 IDLE_S = 300.0
 # On a full server, a client's new filter may replace one of its own that was not polled for this many seconds.
 FORGOTTEN_S = 60.0
-# Pending transaction hashes kept between two polls.
+# Pending transaction hashes kept between two polls; beyond that, the oldest are lost.
 PENDING_KEPT_MAX = 10_000
 
 
@@ -47,7 +50,7 @@ class _Position:
     """
 
     def __init__(self, view: NodeView) -> None:
-        self._reported = _recent_headers(view)
+        self._reported = _recent_headers(view)  # as of the last poll or the creation; ends with the head of that time
         # Fallbacks for a reorganisation so deep that the old branch cannot be followed back to the fork: the headers at
         # the filter's creation (newest first), and the reported blocks that have logs (oldest first).
         self._initial = self._reported[::-1]
@@ -58,9 +61,11 @@ class _Position:
         """Advance to the head, and yield (removed blocks, newest first; added blocks, oldest first).
 
         If the `with` block raises an exception, the position is restored, so the next poll reports the same blocks.
+        Consume the added blocks inside the `with` block: iterating over them records those that have logs.
         """
         before, self._reported = self._reported, _recent_headers(view)
-        # Walk back along the reported branch until `cursor` is a canonical block.
+        # Walk back along the reported branch until `cursor` is a canonical block: the common ancestor. When our
+        # own headers run out, ask the node for the parent, which is None if it has been deleted.
         reported, removed = list(before), list[Header]()
         cursor: Header | None = reported.pop()
         while cursor is not None and view.canonical(cursor.number) != cursor:
@@ -68,7 +73,7 @@ class _Position:
             cursor = reported.pop() if reported else view.header(cursor.parent_hash)
         if cursor is None:
             # A header of the old branch is missing. Report its older blocks with logs as removed, and continue from the
-            # newest fallback that is still canonical.
+            # newest fallback that is still canonical, or else from the newest final block.
             below_gap = [known for known in reversed(self._with_logs) if known.number < removed[-1].number]
             removed += [known for known in below_gap if view.canonical(known.number) != known]
             fallbacks = (*reversed(self._with_logs), *self._initial)
@@ -76,8 +81,8 @@ class _Position:
         with_logs: deque[Header] = deque(maxlen=MOVABLE_MAX)
 
         def added(first: int, last: int) -> Iterator[Header]:
-            for header in on_branch(view, first, last):
-                if header.logs_bloom != ZERO_BLOOM:
+            for header in on_branch(view, first, last):  # canonical headers, both ends included
+                if header.logs_bloom != ZERO_BLOOM:  # the block has logs, whether or not this filter wants them
                     with_logs.append(header)
                 yield header
 
@@ -108,13 +113,13 @@ class BlockFilter:
         hashes = []
         with self._position.move(context.view) as (_, added):
             for header in added:
-                await asyncio.sleep(0)
+                await asyncio.sleep(0)  # a long backlog must not block the node's event loop
                 hashes.append(hex_data(header.hash))
         return hashes
 
 
 class LogFilter:
-    """New logs. `what` gives the range of blocks, and in `wanted` the addresses and topics."""
+    """New logs. `what.has` tests if a block is in the requested range; `what.wanted` has the addresses and topics."""
 
     def __init__(self, view: NodeView, what: Search) -> None:
         self.what = what
@@ -122,7 +127,7 @@ class LogFilter:
 
     async def changes(self, context: Context) -> list[Any]:
         """Return the logs of reorganised blocks, marked `removed`, then the new logs."""
-        findings = FoundLogs(context, self.what.wanted)
+        findings = FoundLogs(context, self.what.wanted)  # its `add` raises RpcError if the response gets too large
         with self._position.move(context.view) as (removed, added):
             for header in filter(self.what.has, removed):
                 await findings.add(header, removed=True)
@@ -132,7 +137,7 @@ class LogFilter:
 
 
 class PendingFilter:
-    """Hashes of transactions that have entered the pool."""
+    """Hashes of transactions that have entered the mempool. `Filters.add` subscribes `hashes` to them."""
 
     def __init__(self) -> None:
         self.hashes: deque[bytes] = deque(maxlen=PENDING_KEPT_MAX)
@@ -144,14 +149,18 @@ class PendingFilter:
 
 
 class Filters:
-    """A server's filters by id."""
+    """A server's filters by id, at most `total` of them. `feed` publishes the node's events.
+
+    A *client* is the caller's IP network, or "" if unknown. It matters only for quotas: whoever knows a filter's random
+    id can poll or remove it. A client may exceed its share of `total` while there is room (see `_make_room`).
+    """
 
     def __init__(self, feed: Feed, total: int = FILTERS_MAX) -> None:
         self._feed, self._total = feed, total
         self._filters: dict[str, Filter] = {}
         # The client of each filter, least recently polled first.
         self._clients: dict[str, str] = {}
-        self._timers: dict[str, asyncio.TimerHandle] = {}
+        self._timers: dict[str, asyncio.TimerHandle] = {}  # each removes its filter IDLE_S after the last poll
 
     def add(self, new: Filter, client: str = "") -> str:
         """Install a filter and return its id. Raises RpcError if the client's or the total limit is reached."""
@@ -193,7 +202,7 @@ class Filters:
             return False
         del self._clients[filter_id]
         self._timers.pop(filter_id).cancel()
-        self._feed.remove(filter_id)
+        self._feed.remove(filter_id)  # only a `PendingFilter` has a subscription to end
         return True
 
     def close(self) -> None:
@@ -205,14 +214,14 @@ class Filters:
         """Try to evict a filter for a new one of `client`; return whether that was possible.
 
         A client that has the most filters, or its guaranteed share (1 / `CLIENTS_MIN` of the total), can replace only a
-        forgotten filter of its own. For any other client, the one with the most filters loses its least recently
-        polled.
+        filter of its own that has been idle for `FORGOTTEN_S`. Any other client evicts one of the client with the most.
+        In both cases the victim is its owner's least recently polled filter.
         """
         counts = Counter(self._clients.values())
-        owner, _ = counts.most_common(1)[0]
-        evicts_own = owner == client or counts[client] >= self._total // CLIENTS_MIN
+        biggest, _ = counts.most_common(1)[0]
+        evicts_own = biggest == client or counts[client] >= self._total // CLIENTS_MIN
         oldest = next(
-            filter_id for filter_id, other in self._clients.items() if other == (client if evicts_own else owner)
+            filter_id for filter_id, other in self._clients.items() if other == (client if evicts_own else biggest)
         )
         polled_at = self._timers[oldest].when() - IDLE_S
         if evicts_own and asyncio.get_running_loop().time() - polled_at < FORGOTTEN_S:

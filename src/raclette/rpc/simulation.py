@@ -1,6 +1,8 @@
-"""`eth_simulateV1`: execution of dependent calls in simulated blocks, whose state root is zero.
+"""`eth_simulateV1`: a preview of what a sequence of unsigned transactions (*calls*) would do in future blocks.
 
-Source: execution-apis; error messages and codes are geth's.
+A wallet can thus try an approval and the swap that depends on it. The request may *override* accounts (balance, code,
+storage) and block fields. No state root is computed, so the returned blocks have zero there. Source: Ethereum's
+execution-apis; error messages and codes are geth's.
 
 `read_plan` parses a request into a `Plan`, with one `Step` for each block. `Simulation.run` executes the steps on a
 writable overlay of the state, so each call sees the effects of earlier ones and the chain is unchanged.
@@ -42,10 +44,11 @@ from raclette.rpc.traces.transfers import Transfers
 BLOCKS_MAX = 256
 # Most calls in one block.
 CALLS_MAX = 1_000
-# Blocks accepted by the parser; it is above BLOCKS_MAX so that geth's error is returned.
+# Blocks accepted by the parser; it is above BLOCKS_MAX so that `in_order` can return geth's "too many blocks".
 STEPS_MAX = 10_000
 # Default seconds between two simulated blocks.
 INTERVAL_S = 12
+# JSON-RPC error codes.
 NUMBERS_NOT_IN_ORDER, TIMES_NOT_IN_ORDER = -38020, -38021
 EXECUTION_FAILED, BLOCK_GAS_EXCEEDED = -32015, -38015
 # The JSON-RPC error code for each reason for which the ledger refuses a call.
@@ -63,9 +66,9 @@ _CODES = {
 class Step(NamedTuple):
     """A simulated block: account overrides, block overrides and calls."""
 
-    accounts: Mapping[bytes, AccountOverride] = {}
-    block: Mapping[str, Any] = {}
-    calls: Sequence[Mapping[str, Any]] = ()
+    accounts: Mapping[bytes, AccountOverride] = {}  # by address; applied before the calls
+    block: Mapping[str, Any] = {}  # keyed by field names of `SimulatedContext`
+    calls: Sequence[Mapping[str, Any]] = ()  # keyed by JSON-RPC's names, such as "from", with parsed values
 
 
 class Plan(NamedTuple):
@@ -82,7 +85,10 @@ class Plan(NamedTuple):
 
     @property
     def is_watched(self) -> bool:
-        """Whether it needs the Python EVM, which alone traces transfers and can move precompiles."""
+        """Whether calls get a watcher (a tracer), which selects the Python EVM instead of the compiled one.
+
+        Only that EVM traces transfers and lets overrides move or remove precompiles. NEWEST is the latest hard fork.
+        """
         return self.transfers or any(overridden_precompiles(NEWEST, step.accounts) is not None for step in self.steps)
 
 
@@ -91,11 +97,11 @@ class _CallOutcome(NamedTuple):
 
     transaction: Transaction
     result: Result
-    logs: Sequence[Log]
+    logs: Sequence[Log]  # `result.logs`, plus those of `Plan.transfers`, which stay out of the receipt
 
 
 class Simulation:
-    """One simulation, run in a worker thread. All its calls share the gas limit of one `eth_call`."""
+    """A single-use simulation, run in a worker thread. It builds on the block `head`, whose state is `snapshot`."""
 
     def __init__(
         self, ledger: ContractLedger, chain_id: int, snapshot: StateSnapshot, head: Header, limits: RpcLimits
@@ -103,10 +109,10 @@ class Simulation:
         self._ledger, self._chain_id, self._snapshot = ledger, chain_id, snapshot
         self._state: StateWriter = overlay_with_overrides(snapshot.state, {})
         self._parent = head
-        self._gas_left = limits.call_gas_max
-        self._budget = Budget(limits)
-        self._hashes: dict[int, bytes] = {}
-        # An overridden gas limit also applies to later blocks.
+        self._gas_left = limits.call_gas_max  # all calls of all blocks share the gas limit of one `eth_call`
+        self._budget = Budget(limits)  # the watchers' shared limits on tracing
+        self._hashes: dict[int, bytes] = {}  # of the simulated blocks by number, for the opcode BLOCKHASH
+        # The latest override of the block gas limit, which also applies to later blocks; 0 means the ledger's limit.
         self._gas_limit = 0
 
     def run(self, plan: Plan) -> list[dict[str, Any]]:
@@ -118,7 +124,7 @@ class Simulation:
         context = self._context(step, plan)
         if step.accounts:
             moved = overridden_precompiles(self._ledger.fork_of(context, self._state), step.accounts)
-            context = replace(context, precompiles=moved)
+            context = replace(context, precompiles=moved)  # for this block only; None means the standard ones
             self._state = overlay_with_overrides(self._state, step.accounts)
         self._ledger.advance((), context, self._state)  # begins the block, without any transaction
         outcomes: list[_CallOutcome] = []
@@ -141,7 +147,7 @@ class Simulation:
             for index, outcome in enumerate(outcomes)
         ]
         rendered = {**block_json(block, transactions), "calls": _calls_json(block, outcomes)}
-        if "blobGasUsed" in rendered:
+        if "blobGasUsed" in rendered:  # only under hard forks that have blobs (EIP-4844)
             rendered["blobGasUsed"] = hex(sum(blob_gas(outcome.transaction.prepared) for outcome in outcomes))
         return rendered
 
@@ -151,29 +157,35 @@ class Simulation:
         The parent's number and timestamp are only placeholders, since `in_order` has put both into every step.
         """
         parent = self._parent
-        fee_terms = terms_after(self._ledger, parent)
+        fee_terms = terms_after(self._ledger, parent)  # the next block's base fee and gas limit
         self._gas_limit = step.block.get("gas_limit", self._gas_limit)
         defaults = SimulatedContext(
             parent.number,
             parent.timestamp,
             parent.beneficiary,
-            fee_terms.base_fee if plan.strict else 0,
+            fee_terms.base_fee if plan.strict else 0,  # 0 admits calls that offer no fee
             self._gas_limit or fee_terms.gas_limit,
             parent_hash=parent.hash,
             block_hash=lambda number: self._hashes.get(number) or self._snapshot.block_hash(number),
-            chosen=ZERO_HASH,  # prevRandao
+            chosen=ZERO_HASH,  # the default of `context.random`, which the opcode PREVRANDAO reads
         )
         return replace(defaults, **step.block)
 
     def _call(
         self, fields: Mapping[str, Any], context: SimulatedContext, block_gas_left: int, plan: Plan
     ) -> _CallOutcome:
-        """Execute one call and write its changes to the overlay. Raises RpcError if the call is invalid."""
+        """Execute one call and write its changes to the overlay.
+
+        A call that reverts or runs out of gas has an ordinary outcome. One that no block could include, such as for
+        lack of funds, raises RpcError and so fails the whole request.
+        """
         sender = fields.get("from", ZERO_ADDRESS)
         account = read_account(self._state, sender)
         nonce, gas = fields.get("nonce", account.nonce), fields.get("gas", block_gas_left)
         if gas > block_gas_left:
             raise RpcError(BLOCK_GAS_EXCEEDED, f"block gas limit reached: remaining: {block_gas_left}, required: {gas}")
+        # The call takes three forms: `detail` has the fields of an Ethereum transaction, `message` is the EVM's input,
+        # and `transaction` wraps both in the chain's ledger-independent type, for rendering.
         detail = unsigned_transaction(fields, nonce, min(gas, self._gas_left), self._chain_id)
         watcher = Transfers(self._budget) if plan.is_watched else None
         try:
@@ -229,6 +241,7 @@ def refusal_message(
 ) -> str:
     """Return geth's error message for a refused call, including the account's values."""
     who, nonce = f"address {checksum_address(sender)}", detail.nonce
+    # Without the gas of EIP-7702 authorizations.
     min_gas = intrinsic_gas(message_of(sender, detail._replace(authorizations=())), NEWEST)
     blob_fee = GAS_BLOB * len(detail.blobs) * detail.max_blob_fee
     want = detail.gas * detail.max_fee + blob_fee + detail.value
@@ -246,7 +259,7 @@ def refusal_message(
 
 def _calls_json(block: Block, outcomes: Sequence[_CallOutcome]) -> list[dict[str, Any]]:
     rendered: list[dict[str, Any]] = []
-    logs_before = 0
+    logs_before = 0  # log indexes count through the whole block
     for index, (_, result, logs) in enumerate(outcomes):
         call_json: dict[str, Any] = {
             "returnData": hex_data(result.output if result.succeeded else b""),
@@ -285,7 +298,7 @@ _SWITCHES = ("validation", "returnFullTransactions", "traceTransfers")
 
 
 def read_plan(value: Any) -> Plan:
-    """Parse a simulation request. Raises ValueError."""
+    """Parse a simulation request. Raises ValueError or RpcError."""
     value = read_object(value, ("blockStateCalls", *_SWITCHES))
     steps = value.get("blockStateCalls")
     if not steps:

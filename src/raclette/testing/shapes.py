@@ -1,6 +1,13 @@
 """Conversion between JSON-RPC objects and eth-tester's format: snake_case names, integers and bytes.
 
-eth-tester is the test chain library of web3.py. `tester.RacletteBackend`, our backend for it, uses this module.
+eth-tester is the test chain library of web3.py. `tester.RacletteBackend`, our backend for it, answers it
+from a development chain's RPC handlers, and converts in both directions:
+
+- Answers, to eth-tester: `block_of`, `transaction_of` and `receipt_of`. {"gasUsed": "0x10"} becomes {"gas_used": 16}.
+- Transactions, from eth-tester: `fields_of`, `accesses_of`, `authorizations_of` and `kind_of`. Their results go
+  straight to handlers or to signing, so values stay integers and bytes.
+
+A contract creation has no recipient: "to" is null in JSON-RPC, and b"" in eth-tester.
 """
 
 from collections.abc import Callable, Mapping
@@ -9,7 +16,7 @@ from typing import Any
 from raclette.chain.transaction import ACCESS_LIST, DYNAMIC_FEE, LEGACY, SET_CODE, SignedAuthorization
 
 Json = Mapping[str, Any]
-Read = Callable[[Any], Any]
+Read = Callable[[Any], Any]  # parses one JSON-RPC value into eth-tester's form
 
 
 def _number(text: str) -> int:
@@ -21,11 +28,12 @@ def _data(text: str) -> bytes:
 
 
 def _padded(size: int) -> Read:
-    """Return a reader that pads to `size` bytes; null fields of the pending block become zeros."""
+    """Return a parser that left-pads with zeros to `size` bytes. Null, as in the pending block, becomes all zeros."""
     return lambda text: bytes(size) if text is None else _data(text).rjust(size, b"\0")
 
 
-# Each table maps eth-tester's field name to (JSON-RPC's field name, the parser of its value).
+# Each table maps eth-tester's field name to (JSON-RPC's field name, the parser of its value). Nested fields,
+# and those that need special handling, are added by the function that uses the table.
 _BLOCK: dict[str, tuple[str, Read]] = {
     "number": ("number", _number),
     "hash": ("hash", _padded(32)),
@@ -52,6 +60,7 @@ _BLOCK: dict[str, tuple[str, Read]] = {
     "excess_blob_gas": ("excessBlobGas", _number),
     "requests_hash": ("requestsHash", _data),
 }
+# Where a transaction is in the chain; its receipt and logs have these fields too.
 _POSITION: dict[str, tuple[str, Read]] = {
     "block_hash": ("blockHash", _data),
     "block_number": ("blockNumber", _number),
@@ -79,7 +88,8 @@ _RECEIPT: dict[str, tuple[str, Read]] = {
     "effective_gas_price": ("effectiveGasPrice", _number),
     "from": ("from", _data),
     "gas_used": ("gasUsed", _number),
-    "state_root": ("status", lambda text: bytes([int(text, 16)])),  # the status has replaced this root (EIP-658)
+    # Since EIP-658, receipts have a status in place of a state root. eth-tester's old field gets it as one byte.
+    "state_root": ("status", lambda text: bytes([int(text, 16)])),
     "status": ("status", _number),
     "type": ("type", _number),
 }
@@ -92,6 +102,7 @@ _LOG: dict[str, tuple[str, Read]] = {
 
 
 def _convert_fields(rpc_object: Json, shape: Mapping[str, tuple[str, Read]]) -> dict[str, Any]:
+    """Convert the fields in the table `shape`. Absent ones are skipped: they vary by hard fork and transaction type."""
     return {name: read(rpc_object[rpc_name]) for name, (rpc_name, read) in shape.items() if rpc_name in rpc_object}
 
 
@@ -108,6 +119,7 @@ def block_of(rpc_object: Json) -> dict[str, Any]:
     transactions = [
         _data(each) if isinstance(each, str) else transaction_of(each) for each in rpc_object["transactions"]
     ]
+    # The lists of uncles and withdrawals are always empty. The latter exists only from the hard fork Shanghai on.
     withdrawals: dict[str, Any] = {"withdrawals": []} if "withdrawalsRoot" in rpc_object else {}
     return {**_convert_fields(rpc_object, _BLOCK), "transactions": transactions, "uncles": [], **withdrawals}
 
@@ -119,7 +131,7 @@ def transaction_of(rpc_object: Json) -> dict[str, Any]:
         **_convert_position(rpc_object),
         "to": _data(rpc_object["to"] or "0x"),
     }
-    if converted["type"]:  # not a legacy transaction
+    if converted["type"]:  # all types but LEGACY (0) have a chain id and an access list
         converted["chain_id"] = _number(rpc_object["chainId"])
         converted["access_list"] = tuple(
             (_data(entry["address"]), tuple(map(_number, entry["storageKeys"]))) for entry in rpc_object["accessList"]
@@ -140,7 +152,7 @@ def transaction_of(rpc_object: Json) -> dict[str, Any]:
 
 
 def receipt_of(rpc_object: Json, *, is_pending: bool = False) -> dict[str, Any]:
-    """Convert a receipt with its logs."""
+    """Convert a receipt with its logs. If it is from the pending block (`is_pending`), all positions are None."""
     position: Json = dict.fromkeys(_POSITION) if is_pending else _convert_position(rpc_object)
     kind = "pending" if is_pending else "mined"
     created = rpc_object["contractAddress"]
@@ -158,7 +170,7 @@ def receipt_of(rpc_object: Json, *, is_pending: bool = False) -> dict[str, Any]:
 
 
 def fields_of(transaction: Mapping[str, Any]) -> dict[str, Any]:
-    """Convert eth-tester's transaction to the fields that RPC handlers take."""
+    """Convert eth-tester's transaction to the parsed argument of `eth_call` or `eth_estimateGas`; drop other keys."""
     names = {
         "from": "from",
         "gas": "gas",
@@ -181,18 +193,18 @@ def fields_of(transaction: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def accesses_of(transaction: Mapping[str, Any]) -> tuple[tuple[bytes, tuple[bytes, ...]], ...]:
-    """Convert the access list."""
+    """Return the access list (EIP-2930) as (address, storage keys), with eth-tester's integer keys as 32 bytes."""
     entries = transaction.get("access_list") or ()
     return tuple((address, tuple(slot.to_bytes(32) for slot in slots)) for address, slots in entries)
 
 
 def authorizations_of(transaction: Mapping[str, Any]) -> tuple[SignedAuthorization, ...]:
-    """Convert the authorizations (EIP-7702)."""
+    """Convert the authorizations (EIP-7702), whose keys in eth-tester are the field names of `SignedAuthorization`."""
     return tuple(SignedAuthorization(**signed) for signed in transaction.get("authorization_list") or ())
 
 
 def kind_of(transaction: Mapping[str, Any]) -> int:
-    """Return the transaction type that the fields imply."""
+    """Return the transaction type (EIP-2718) that the fields imply; an explicit "type" is ignored."""
     if "gas_price" in transaction:
         return ACCESS_LIST if "access_list" in transaction else LEGACY
     return SET_CODE if transaction.get("authorization_list") else DYNAMIC_FEE

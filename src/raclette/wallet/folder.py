@@ -1,8 +1,14 @@
 """The wallet on disk: a folder of named, encrypted keystores in Ethereum's standard format.
 
-An account is the file `NAME.json`. The file `default` names the default account. The file `sample` marks a wallet with
-*sample accounts*, the publicly known test keys of `raclette up`. In this module, `ask` is a function that prompts for a
-passphrase.
+A *keystore* is a JSON file with a private key encrypted under a passphrase. Its address is in the clear, so accounts
+can be listed without one. The folder holds:
+
+- `NAME.json`: the account NAME. Keystores copied in from other programs, such as geth, count too.
+- `default`: the name of the account to use if a command names none.
+- `sample`: a marker that the wallet has *sample accounts*, the publicly known keys of the test network `raclette up`.
+
+Three layers of `Wallet` return a key: `unlock` decrypts with a given passphrase, `unlock_asking` first obtains the
+passphrase, and `opened` adds a cache. Throughout, `ask` is a function that prompts for a passphrase.
 """
 
 import json
@@ -41,9 +47,9 @@ NAME_RULE = "1 to 32 of a-z, 0-9 and -, beginning with a letter or digit"
 _NAME = re.compile(r"[a-z0-9][a-z0-9-]{0,31}")
 # Prefix of geth's keystore file names, followed by time and address.
 _GETH_PREFIX = "UTC--"
-# Digits of the address that name such a file's account.
+# The account in such a file is named by this many leading hex digits of its address.
 SHORT_NAME_DIGITS = 8
-# Keystores of all wallets have under a kilobyte.
+# Larger files are refused. This is ample: a keystore has under a kilobyte.
 KEYSTORE_BYTES_MAX = 64 * 1024
 # The cache of decrypted keys, by keystore file. It is None outside the context manager `remembered`.
 _unlocked_keys: dict[Path, AccountKey] | None = None
@@ -58,7 +64,7 @@ class Account(NamedTuple):
 
     name: str
     address: bytes
-    public_key: bytes
+    public_key: bytes  # from our own field "x-raclette"; b"" in keystores of other programs
     path: Path
 
 
@@ -68,7 +74,7 @@ def default_folder() -> Path:
 
 
 def new_keystore(key: AccountKey, passphrase: str, *, work: int = SCRYPT_WORK) -> dict[str, Any]:
-    """Encrypt a key with the system's randomness. Raises Misuse unless `work` is a power of two."""
+    """Encrypt a key with a random salt and IV. Raises Misuse unless `work`, scrypt's cost, is a power of two."""
     salt, vector = secrets.token_bytes(AES_BYTES), secrets.token_bytes(AES_BYTES)
     return encrypt_key(key, passphrase, salt=salt, vector=vector, name=str(uuid.uuid4()), work=work)
 
@@ -82,11 +88,11 @@ class Wallet:
         self._sample_file = self.folder / "sample"
 
     def accounts(self) -> list[Account]:
-        """Return all accounts, sorted by name."""
+        """Return all accounts, sorted by name. Unusable files are skipped; `look` reports them."""
         return self.look()[0]
 
     def look(self) -> tuple[list[Account], list[str]]:
-        """Return all accounts by name, and an error message for each unusable file that looks like a keystore."""
+        """Return the sorted accounts, and an error message for each unusable file that looks like a keystore."""
         if self.folder.is_file():
             raise ConfigError(
                 f"{self.folder} is a file, but a wallet is a folder; give the file's folder, or a new one"
@@ -110,16 +116,17 @@ class Wallet:
         return found
 
     def has(self, name: str) -> bool:
-        """Return whether an account has this name or address."""
+        """Return whether an account has this name or address. Raises ConfigError if `NAME.json` is damaged."""
         return self._lookup(name) is not None
 
     def check_readable(self, name: str) -> None:
-        """Raise ConfigError if this name's keystore is damaged, so that no other account of that name is used."""
+        """Raise ConfigError if `NAME.json` exists but is damaged, lest the caller resolve the name elsewhere."""
         path = self.folder / f"{name}.json"
         if _NAME.fullmatch(name) and path.exists():
             self._read(path)
 
     def _lookup(self, name: str) -> Account | None:
+        """Try the file `NAME.json`, then search all keystores for this account name or address."""
         name = same_text(name)  # strips it and normalises its Unicode form
         path = self.folder / f"{name}.json"
         if _NAME.fullmatch(name) and path.exists():
@@ -127,7 +134,7 @@ class Wallet:
         try:
             address = parse_address(name)
         except DecodeError:
-            address = b""
+            address = b""  # not an address, so only names can match
         return next(
             (account for account in self.accounts() if name == account.name or address == account.address), None
         )
@@ -147,7 +154,7 @@ class Wallet:
 
     def _advice_if_ended(self) -> str:
         """Return an error message if the wallet was removed with its temporary network, else an empty text."""
-        network = self.folder.parent
+        network = self.folder.parent  # `raclette up` keeps its wallet inside the network's folder
         if not re.fullmatch(rf"{TEMPORARY_PREFIX}\w{{8}}", network.name) or network.exists():
             return ""
         return (
@@ -194,7 +201,9 @@ class Wallet:
         """
         if not self._sample_file.exists():
             return self.unlock(account, passphrase_from(ask))
-        # If the variable is set, try it first: a wrong attempt on one of the user's own keys is slow.
+        # The wallet may mix sample keys with the user's own, so there are two attempts. With the variable set, try it
+        # first, since scrypt makes a wrong attempt on a user's key slow. Without it, try SAMPLE_PASSPHRASE first, so
+        # that a sample account never prompts.
         has_variable = PASSPHRASE_VARIABLE in os.environ
         with suppress(WrongPassphrase):
             return self.unlock(account, passphrase_from(ask) if has_variable else SAMPLE_PASSPHRASE)
@@ -229,7 +238,7 @@ class Wallet:
     def keep(self, name: str, key: AccountKey, passphrase: str, *, work: int | None = None) -> Account:
         """Encrypt a key and store it durably, in a file that only its owner can read.
 
-        `work` is the cost parameter of scrypt. Raises OSError, and the errors of `check_free`.
+        `work` is the cost parameter of scrypt, by default SCRYPT_WORK. Raises OSError, and the errors of `check_free`.
         """
         path = self.check_free(name)
         keystore = new_keystore(key, passphrase, work=work or SCRYPT_WORK)
@@ -237,7 +246,7 @@ class Wallet:
         make_folder(self.folder)
         try:
             create_file(path, json.dumps(keystore, indent=2))
-        except FileExistsError:
+        except FileExistsError:  # created by someone else since `check_free`
             raise _name_taken_error(path) from None
         return Account(name, key.address, key.public_key, path)
 
@@ -254,7 +263,7 @@ class Wallet:
             own_fields = keystore.get("x-raclette") or {}
             public_key = bytes.fromhex(str(own_fields.get("publicKey", "0x"))[2:])
             address = parse_address(str(keystore.get("address") or _address_in_name(path)))
-        except (AttributeError, LookupError):
+        except (AttributeError, LookupError):  # JSON that is not an object, or no address in the file or its name
             raise ConfigError(
                 f"{path} is not a keystore: it has no address. If it holds a key, `raclette wallet import` finds it"
             ) from None
@@ -300,6 +309,7 @@ def passphrase_from(ask: Callable[[], str]) -> str:
 
 
 def _checked_passphrase(passphrase: str) -> str:
+    """Return the passphrase unchanged. Raises ConfigError if it did not arrive as valid UTF-8."""
     try:
         check_typed(passphrase)
     except TextError as error:
@@ -311,9 +321,9 @@ def typed_passphrase(ask: Callable[[], str]) -> str:
     """Prompt, whatever the variable says. Raises ConfigError on no or undecodable input."""
     try:
         if not can_prompt_for_secret():
-            raise typer.Abort
+            raise typer.Abort  # handled below, like the end of input
         with warnings.catch_warnings():
-            if not sys.stdin.isatty():  # nothing is echoed where there is no terminal
+            if not sys.stdin.isatty():  # getpass would warn of an echo, but only a terminal echoes
                 warnings.simplefilter("ignore", GetPassWarning)
             return _checked_passphrase(ask())
     except typer.Abort as abort:
@@ -324,7 +334,7 @@ def typed_passphrase(ask: Callable[[], str]) -> str:
 
 @contextmanager
 def remembered() -> Iterator[None]:
-    """Cache the keys that `opened` unlocks within this context, so that a console asks for a passphrase once."""
+    """Cache the keys that `Wallet.opened` unlocks, so that an interactive session asks once for each. Do not nest."""
     global _unlocked_keys
     _unlocked_keys = {}
     try:

@@ -1,7 +1,9 @@
 """Command `raclette lab bench all`: all headline benchmarks and their goals in one table.
 
 Each entry of `ROWS` names a `raclette` command, which runs as a subprocess, and the figure to take from its JSON
-output. Rows with the same command share one measurement. `speed_page` turns the result into a page of the manual.
+output. `run` executes a command, repeatedly if its timing is noisy; rows with the same command share that output.
+`measure_row` turns it into the row's JSON *entry*, and `format_row` an entry into table cells. A missed goal is shown,
+but does not change the exit code. The module `speed_page` turns the entries into a page of the manual.
 """
 
 import json as plain_json
@@ -28,26 +30,25 @@ from raclette.system.usage import cpu_seconds_of_children
 
 
 class Row(NamedTuple):
-    """One benchmark figure and its goal, which is an upper bound if `at_most`.
+    """One benchmark figure and its goal, which is an upper bound if `at_most` and otherwise a lower bound."""
 
-    `work` describes the benchmark, and `words` is its command line after `raclette`. `key` and `beside` are keys of the
-    command's JSON output: the figure itself, and its ratio to a reference implementation measured in the same run.
-    """
-
-    work: str
-    words: str
-    key: str
-    unit: str
+    work: str  # what is measured, as the table shows it
+    words: str  # the command line after `raclette`, optionally prefixed with COLD_CACHE or BEST_OF
+    key: str  # the figure's key in the command's JSON output
+    unit: str  # of the figure and the goal; "" for a fraction
     goal: float
+    # The output's key for the speed-up over a reference implementation, which `REFERENCES` must name; "" if none.
     beside: str = ""
     at_most: bool = False
 
 
+# "Live" nodes are real processes, not simulated ones. `--join` adds a measurement while a new node catches up.
 LIVE = "lab bench live --join"
+# `--fidelity model` replaces each node's engine (its consensus state machine) with a much smaller compiled model.
 MILLION = "lab bench sim --nodes 1000000 --blocks 20 --fidelity model"
 # The `Row.key` of commands without JSON output, whose figure is the CPU time of the whole process.
 CPU_S = "cpu seconds"
-# Prefix of `Row.words`: run the command with an empty compile cache.
+# Prefix of `Row.words`: run the command with an empty cache of machine code, so that it must compile.
 COLD_CACHE = "fresh:"
 # Short commands run this often and the minimum counts, since other work on the machine slows them down.
 SHORT_RUNS = 3
@@ -94,7 +95,8 @@ ROWS = {
 }
 # Options of CPython's `configure` that make the interpreter faster.
 _OPTIMISATIONS = ("--enable-optimizations", "--with-lto")
-# Row name -> the reference implementation that its ratio compares with.
+# Row name -> the reference implementation that its ratio compares with. The "bare loop" is a minimal `heapq` event
+# loop in Python.
 REFERENCES = {"votes": "bare loop", "sim": "bare loop", "million": "bare loop", "trie": "py-trie", "mine": "hashlib"}
 
 Only = Annotated[
@@ -151,7 +153,7 @@ def _describe_python_build() -> str:
 
 
 def measure_row(name: str, measure: Callable[[str], dict[str, Any]]) -> dict[str, Any]:
-    """Measure the row `name`; return its JSON entry, which has either the figure or an error."""
+    """Return the JSON entry of `ROWS[name]`, with either the figure or an error. `measure` is a cached `run`."""
     row = ROWS[name]
     command = row.words.removeprefix(COLD_CACHE).removeprefix(BEST_OF)
     entry: dict[str, Any] = {"name": name, "work": row.work, "command": f"raclette {command}"}
@@ -162,16 +164,17 @@ def measure_row(name: str, measure: Callable[[str], dict[str, Any]]) -> dict[str
     reached = figure <= row.goal if row.at_most else figure >= row.goal
     entry |= {"figure": figure, "unit": row.unit, "goal": row.goal, "at_most": row.at_most, "reached": reached}
     if row.key == "share_of_limit" and "committed_per_s" in output:
-        entry["committed_per_s"] = output["committed_per_s"]
+        entry["committed_per_s"] = output["committed_per_s"]  # the absolute throughput behind the share
     if name == "live":
-        entry["output"] = output  # with etcd's figures, if it is on the PATH
+        # This benchmark also measures etcd, if that is on the PATH. `speed_page` compares the two from the full output.
+        entry["output"] = output
     if row.beside in output:
         entry |= {"reference": REFERENCES[name], "ratio": output[row.beside]}
     return entry
 
 
 def run(words: str) -> dict[str, Any]:
-    """Run a Raclette command; return its JSON output or its CPU time, or `error` if it failed."""
+    """Measure the command of a `Row.words`; return its JSON output, {CPU_S: seconds}, or {"error": message}."""
     if words.startswith(BEST_OF):
         # A failed run has no "cpu_s", so it counts as the minimum and its error is returned.
         return min(
@@ -196,8 +199,9 @@ def medians(outputs: list[dict[str, Any]]) -> dict[str, Any]:
 
 
 def _run_once(words: str) -> dict[str, Any]:
+    """Take one measurement for `run`, which has removed any BEST_OF prefix."""
     errors.print(f"measuring: raclette {words.removeprefix(COLD_CACHE)}", highlight=False)
-    if "bench" not in words:
+    if "bench" not in words:  # such as `--help`, which does not time itself
         return _time_command(words)
     with tempfile.TemporaryDirectory() as folder:
         environment = {"XDG_CACHE_HOME": folder} if words.startswith(COLD_CACHE) else {}
@@ -235,13 +239,16 @@ def two_digits(value: float) -> str:
 
 
 def format_row(row: dict[str, Any]) -> tuple[str, ...]:
-    """Format a row: workload, figure, goal, whether it is reached, and the reference."""
+    """Format an entry of `measure_row` as cells: workload, figure, goal, whether it is reached, and a remark.
+
+    The remark is the error, the absolute throughput, the speed-up over the reference, or empty.
+    """
     if "error" in row:
         return row["work"], "-", "-", "no", row["error"]
     figure, goal = two_digits(row["figure"]), f"{row['goal']:,.10g}"
     bound = f"{'at most ' if row['at_most'] else ''}{goal} {row['unit']}".rstrip()
-    is_timed = row["unit"] != "MiB"  # the ratio compares times
-    ratio = f"{two_digits(row['ratio'])} times as fast as {row['reference']}" if is_timed and "ratio" in row else ""
+    is_timed = row["unit"] != "MiB"  # a speed-up would mislead beside a figure of memory
+    remark = f"{two_digits(row['ratio'])} times as fast as {row['reference']}" if is_timed and "ratio" in row else ""
     if "committed_per_s" in row:
-        ratio = f"{two_digits(row['committed_per_s'])} transfers/s"
-    return row["work"], f"{figure} {row['unit']}".rstrip(), bound, "yes" if row["reached"] else "no", ratio
+        remark = f"{two_digits(row['committed_per_s'])} transfers/s"
+    return row["work"], f"{figure} {row['unit']}".rstrip(), bound, "yes" if row["reached"] else "no", remark

@@ -1,11 +1,12 @@
 """Benchmark of the requests that development chains answer per CPU second.
 
-All servers get the same presigned requests, alternately and in small portions, so other load affects them equally. Each
-request is sent in one piece on a persistent connection, as ethers, viem and Foundry do; batches have 100 calls, as in
-ethers.
+`raclette lab bench rpc` calls `measure`, which compares `raclette dev` with Anvil, Foundry's development chain. Both
+run as subprocesses (`Server`) and get the same calls, signed in advance (`CallBuilder`). They take turns in small
+portions, so that other load on the machine affects them equally.
 
-`raclette lab bench rpc` calls `measure`, which compares `raclette dev` with Anvil, Foundry's development chain. A
-*call* is one JSON-RPC request object, and a *body* is the list of calls in one HTTP request.
+A *call* is one JSON-RPC request object (a dict, typed `Any`), and a *body* is the list of calls in one HTTP request.
+All rates count calls. Each HTTP request is written in one piece to a persistent connection, as the Ethereum clients
+ethers, viem and Foundry do.
 """
 
 import json
@@ -31,17 +32,18 @@ from raclette.primitives.errors import RacletteError
 from raclette.primitives.units import ETHER
 from raclette.system.interpreters import python_command
 
+# The test accounts that both chains fund from the mnemonic PHRASE, and the calls in a batch (as in ethers).
 ACCOUNTS, BATCH = 10, 100
-# Method of `CallBuilder` -> factor on the number of calls. Reads are so fast that more are needed to measure them.
+# Kind of call (a method of `CallBuilder`) -> multiplier of `count`. Reads are so fast that timing them takes more.
 KINDS = {"transfer": 1, "token_transfer": 1, "token_balance": 5}
 # The calls of each kind are sent in this many portions, after a warm-up with this fraction of their number.
 PORTIONS, WARM_UP_FRACTION = 5, 1 / 4
 START_TIMEOUT_S, ANSWER_TIMEOUT_S, POLL_INTERVAL_S = 60.0, 60.0, 0.01
 # Systems count CPU time in hundredths of a second, so a shorter measurement is rounded up to this.
 CPU_RESOLUTION_S = 0.01
-# Wei per gas: twice what the chains begin with.
+# Every transaction's fee cap in wei per gas: twice the chains' initial base fee.
 FEE = 2 * 10**9
-GAS_CREATION, GAS_TOKEN = 2_000_000, 100_000
+GAS_CREATION, GAS_TOKEN = 2_000_000, 100_000  # gas limits for deploying the token and for calling it
 _SEND = "eth_sendRawTransaction"
 
 
@@ -50,7 +52,11 @@ class ServerFailed(RacletteError):
 
 
 def measure(count: int, anvil: str | None) -> dict[str, dict[str, float]]:
-    """Return requests per server CPU second and per wall-clock second, by kind. Raises ServerFailed."""
+    """Return the figures of `_compare` by workload, such as "transfers_in_batches". Raises ServerFailed.
+
+    `count` is the calls per workload, before the multiplier in `KINDS`. `anvil` is Anvil's executable, or None to
+    measure only Raclette.
+    """
     best_machine()  # compile the EVM now, so that the server loads it from the cache
     results = {}
     with ExitStack() as stack:
@@ -64,7 +70,11 @@ def measure(count: int, anvil: str | None) -> dict[str, dict[str, float]]:
 
 
 def _compare(servers: Sequence["Server"], kind: str, count: int, batch_size: int) -> dict[str, float]:
-    """Measure one kind of request on all servers, each on a fresh chain."""
+    """Measure `count` calls of one kind on all servers, each on a fresh chain.
+
+    Return calls per CPU second of the server ("per_cpu_s") and per wall-clock second ("per_s"). Both include mining and
+    the polls that wait for it. A "ratio" above 1 means that Raclette needs less CPU time than Anvil.
+    """
     builder = CallBuilder()
     setup = [[call] for call in builder.setup_calls()]
     warm_up, *portions = (
@@ -94,22 +104,23 @@ def _bodies(calls: list[Any], batch_size: int) -> list[list[Any]]:
 
 
 def _portion_sizes(count: int) -> list[int]:
+    """Split `count` into `PORTIONS` nearly equal parts."""
     return [count * (part + 1) // PORTIONS - count * part // PORTIONS for part in range(PORTIONS)]
 
 
 class CallBuilder:
-    """Builder of requests, in the order in which a chain must receive them."""
+    """Builder of calls for a fresh chain. Each transaction takes its sender's next nonce, so send them all in order."""
 
     def __init__(self) -> None:
         self._keys = derive_keys(PHRASE, ACCOUNTS)
         self._addresses = [key.address for key in self._keys]
         self._nonces = [0] * ACCOUNTS
-        self._contract = created_address(self._addresses[0], nonce=0)
-        self._token = contract_called("Token")
+        self._contract = created_address(self._addresses[0], nonce=0)  # where `setup_calls` will deploy the token
+        self._token = contract_called("Token")  # the code and ABI of the bundled sample token
 
     def setup_calls(self) -> list[Any]:
-        """Return requests that deploy a token and mint some to every account."""
-        creation = self._token.interface.creation(self._token.code, "Cheese", "CHS")
+        """Return calls that deploy a token and mint some to every account."""
+        creation = self._token.interface.creation(self._token.code, "Cheese", "CHS")  # its name and symbol
         mints = [self._token.interface.call("mint", address, ETHER) for address in self._addresses]
         deployment = self._transaction_call(0, None, data=creation, gas=GAS_CREATION)
         return [deployment, *(self._transaction_call(0, self._contract, data=mint, gas=GAS_TOKEN) for mint in mints)]
@@ -129,6 +140,7 @@ class CallBuilder:
         return _call("eth_call", {"to": "0x" + self._contract.hex(), "data": "0x" + data.hex()}, "latest")
 
     def _transaction_call(self, sender: int, to: bytes | None, **fields: Any) -> Any:
+        """Sign the next transaction of account number `sender`. With `to` None, it creates a contract."""
         nonce = self._nonces[sender]
         self._nonces[sender] += 1
         raw = sign_transaction(self._keys[sender], chain_id=CHAIN_ID, nonce=nonce, to=to, max_fee=FEE, **fields)
@@ -136,7 +148,7 @@ class CallBuilder:
 
 
 class Server:
-    """A development chain on a free port, until the context ends."""
+    """A development chain's process on a free port, and one connection to it. Both exist only inside `with`."""
 
     def __init__(self, name: str, command: Sequence[str]) -> None:
         self.name, self._command = name, command
@@ -149,7 +161,7 @@ class Server:
         self._process = subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self._socket = self._connect(port)
         main = psutil.Process(self._process.pid)
-        # npm's anvil is a small program that starts the real one.
+        # npm's anvil is a small program that starts the real one, so children are timed and stopped too.
         self._processes = [main, *main.children(recursive=True)]
         return self
 
@@ -171,7 +183,7 @@ class Server:
         self._process.wait()
 
     def reset(self, bodies: Sequence[list[Any]]) -> None:
-        """Reset the chain and send these requests."""
+        """Reset the chain to genesis and send `bodies`. Raclette answers Anvil's method for that too."""
         self._query([_call("anvil_reset")])
         self._sent = 0
         self.send_all(bodies)
@@ -204,7 +216,7 @@ class Server:
         response = HTTPResponse(self._socket)
         response.begin()
         answer = response.read()
-        if b'"error"' in answer:
+        if b'"error"' in answer:  # finds a failed call without parsing JSON in the timed loop
             raise ServerFailed(f"{self.name} answers {answer[:200]!r}")
         return answer
 

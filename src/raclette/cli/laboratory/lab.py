@@ -1,7 +1,15 @@
 """Commands `raclette lab list`, `lab run` and `lab all`: experiments that reproduce results of published papers.
 
-The experiments are in `lab.experiments`. Each `Row` of a result compares one simulated value with its reference value,
-and has the verdict "pass", "fail" or "unjudged".
+An `Experiment` (package `lab.experiments`) tests a paper's `claim`, given in prose, by simulation. Its `Result` has
+figures (charts), notes and rows. Each `Row` compares one simulated value with up to two references: the published one,
+and our own evaluation of the theory, which only the JSON shows. The row's verdict is:
+
+- "pass" if the value is within an absolute tolerance of each reference, or respects one that is a bound;
+- "fail" otherwise, which fails the whole experiment;
+- "unjudged" if there is no reference. This never fails a command.
+
+`run` and `all_` share `_run_experiment`. `raclette.lab` is imported inside functions, so `--help` need not load it.
+`@one_line_errors` turns ConfigError and KeyboardInterrupt into a message and an exit code.
 """
 
 from collections.abc import Mapping, Sequence
@@ -37,6 +45,7 @@ Quick = Annotated[bool, typer.Option("--quick", help="Fewer points and draws: se
 Seed = Annotated[int, typer.Option(min=0, help="The same seed gives the same rows within a release.")]
 Out = Annotated[Path | None, typer.Option(help="Write each figure into this folder, as HTML, PNG and CSV.")]
 
+# The headings of `_cells`. "at" holds the parameter values at which the quantity was measured.
 _COLUMNS = ("quantity", "at", "simulated", "published", "tolerance", "verdict")
 
 
@@ -73,8 +82,8 @@ def run(
     from raclette.lab.experiments import find
 
     definition = find(experiment)
-    settings = _parse_overrides(chosen or [])
-    document = _run_experiment(definition, settings, quick=quick, seed=seed, out=_check_output(out), json=json)
+    overrides = _parse_overrides(chosen or [])
+    document = _run_experiment(definition, overrides, quick=quick, seed=seed, out=_check_output(out), json=json)
     if json:
         print_json(document)
     if document["verdict"] == "fail":
@@ -92,12 +101,13 @@ def all_(quick: Quick = False, seed: Seed = 1, out: Out = None, json: bool = Jso
         for experiment in experiments():
             documents.append(_run_experiment(experiment, {}, quick=quick, seed=seed, out=out, json=json))
     except KeyboardInterrupt:
-        all_finished = False
+        all_finished = False  # still report the experiments that have ended
     failed = [document["id"] for document in documents if document["verdict"] == "fail"]
     if json:
         print_json({"verdict": "fail" if failed else "pass", "experiments": documents})
     else:
         print_table("", ("experiment", "rows", "verdict"), ((d["id"], len(d["rows"]), d["verdict"]) for d in documents))
+    # `interrupted` and `fail` both exit, so the exit code of an interruption takes precedence.
     if not all_finished:
         interrupted(f"{len(documents)} of {len(experiments())} experiments had ended")
     if failed:
@@ -105,8 +115,8 @@ def all_(quick: Quick = False, seed: Seed = 1, out: Out = None, json: bool = Jso
 
 
 def _check_output(out: Path | None) -> Path | None:
-    """Check the output folder and the dependencies before running. Raises ConfigError."""
-    need("numpy", *(DRAWING if out is not None else ()))
+    """Return `out`, without creating it. Raises ConfigError if it is not writable or an optional package is missing."""
+    need("numpy", *(DRAWING if out is not None else ()))  # DRAWING: the packages that figures need
     return folder_for(out)
 
 
@@ -135,13 +145,13 @@ def _print_experiment(name: str, json: bool) -> None:
 
 
 def _print_headline(experiment: "Experiment") -> None:
-    remark(experiment.id, experiment.title, "bold")
+    remark(experiment.id, experiment.title, "bold")  # a label, its text and a style
     console.print(experiment.claim, markup=False)
     console.print("; ".join(map(str, experiment.papers)), markup=False, style="dim")
 
 
 def describe(experiment: "Experiment") -> dict[str, Any]:
-    """Return an experiment's description for JSON."""
+    """Describe an experiment for JSON. "low" and "high" bound a parameter; "list" says if it takes several values."""
     return {
         "id": experiment.id,
         "title": experiment.title,
@@ -155,6 +165,7 @@ def describe(experiment: "Experiment") -> dict[str, Any]:
 
 
 def _parse_overrides(pairs: Sequence[str]) -> dict[str, str]:
+    """Split the arguments of `--set`. `Experiment.settings` checks the names and parses the values later."""
     overrides: dict[str, str] = {}
     for pair in pairs:
         name, equals, value = pair.partition("=")
@@ -169,11 +180,16 @@ def _parse_overrides(pairs: Sequence[str]) -> dict[str, str]:
 def _run_experiment(
     experiment: "Experiment", overrides: Mapping[str, str], *, quick: bool, seed: int, out: Path | None, json: bool
 ) -> dict[str, Any]:
-    """Run an experiment, write its figures and return its JSON document. KeyboardInterrupt carries the progress."""
+    """Run an experiment, write its figures, print its table unless `json`, and return its JSON document.
+
+    A figure that cannot be written is reported, but does not change the verdict. Ctrl-C is raised again with the
+    progress as its message.
+    """
     settings = experiment.settings(overrides, seed=seed, quick=quick)
     with progress_bar() as bars:
         bar = bars.add_task(experiment.id, total=1.0)
         try:
+            # This runs the simulation, which calls back with the fraction done and its current activity.
             result = experiment.result(
                 settings, lambda done, what: bars.update(bar, completed=done, description=f"{experiment.id}: {what}")
             )
@@ -199,11 +215,12 @@ def _run_experiment(
 
 
 def _draw(experiment: "Experiment", result: "Result", out: Path | None) -> tuple[list[Path], str]:
-    """Write the figures; return their files and an error message, empty on success."""
+    """Write the figures, unless `out` is None; return the files written and an error message, empty on success."""
     from raclette.lab.figures import write_figure
 
     files: list[Path] = []
-    # Move the verdict from the last column to the third, where it is visible on a narrow page too.
+    # Each figure's HTML page also shows the table of rows. There the verdict moves from the last column to the third,
+    # where it is visible on a narrow page too.
     head, *rows = ((*cells[:2], cells[-1], *cells[2:-1]) for cells in (_COLUMNS, *map(_cells, result.rows)))
     try:
         if out is not None:
@@ -222,7 +239,7 @@ def _draw(experiment: "Experiment", result: "Result", out: Path | None) -> tuple
 
 
 def _conclusion(result: "Result") -> str:
-    """Return a sentence on whether the results match their references."""
+    """Return the sentence that follows the claim on a figure's page, saying whether the results bear it out."""
     judged = [row for row in result.rows if row.verdict != "unjudged"]
     failed = [row for row in judged if row.verdict == "fail"]
     if not judged:
@@ -234,7 +251,7 @@ def _conclusion(result: "Result") -> str:
 
 def _show(experiment: "Experiment", result: "Result", files: Sequence[Path]) -> None:
     _print_headline(experiment)
-    print_table("", _COLUMNS, map(_cells, result.rows), numbers=_COLUMNS[2:5])
+    print_table("", _COLUMNS, map(_cells, result.rows), numbers=_COLUMNS[2:5])  # `numbers`: right-aligned columns
     for note in result.notes:
         console.print(note, markup=False, style="dim")
     for path in files:
@@ -246,6 +263,7 @@ def _show(experiment: "Experiment", result: "Result", files: Sequence[Path]) -> 
 
 def _cells(row: "Row") -> tuple[str, ...]:
     at = ", ".join(f"{name} {value:g}" for name, value in row.parameters.items())
+    # `relation` is "at least" or "at most" if the reference is a bound, and otherwise empty.
     published = "-" if row.published is None else f"{row.relation} {row.published:,.6g}".lstrip()
     # Flag references that we computed ourselves, or whose source is unchecked.
     published += f" ({row.origin})" if row.origin in ("own", "unchecked") else ""

@@ -1,7 +1,9 @@
 """The status screen of `raclette up`: a table of the nodes, and a sparkline of the transaction rate.
 
-`up` samples all nodes over RPC once a second. A *term* is the period of one validator set, and a *day* is the period of
-one committee under the protocol `hybrid`.
+`raclette up` runs a test network. Once a second it calls `sample` to query all nodes over RPC, `Rates.measure` to count
+the new transactions, and `draw` to render both. Lines below the table explain exited and unhealthy nodes.
+
+A *term* is the period of one validator set. Terms count from 0, and validators vote on *proposals* to change the set.
 """
 
 import asyncio
@@ -36,34 +38,31 @@ _NUMERIC_COLUMNS = ("height", "final", "peers", "pending", "process")
 # Columns that a narrow terminal omits, in this order, so that no cell is cut.
 _OPTIONAL_COLUMNS = ("newest block", "pending", "final", "whose turn", "peers")
 _DEFAULT_WIDTH = 80
-# Fields of an engine's status that identify the current leader.
+# The fields of `raclette_consensusState` behind the column "whose turn"; each protocol reports only some. Under the
+# protocol `hybrid`, a "day" is the period of one committee, and "own_seats" are this node's votes in it.
 _TURN_FIELDS = ("view", "leader", "day", "own_seats", "difficulty", "mining")
 _BARS = " ▁▂▃▄▅▆▇█"
 
 
 @dataclass(frozen=True)
 class NodeSample:
-    """One node's status at one moment. If the node does not answer, its status fields keep their defaults.
-
-    `pid` is None if the process that `up` started is not running; the user may have restarted the node by hand.
-    `last_line` says why the node exited, or which RPC error it returned. `turn` has the view or day and its leader, or
-    the mining difficulty. `condition` is the node's health state, which `detail` explains. `term` is the field of that
-    name in `raclette_status`.
-    """
+    """One node's status at one moment. If the node does not answer, its status fields keep their defaults."""
 
     name: str
-    rpc: str
+    rpc: str  # URL
+    # None if the process that `up` started is not running. The node may still answer, if restarted by hand.
     pid: int | None
-    answers: bool
+    answers: bool  # whether both status calls succeeded in time
     height: int = 0
-    head: str = ""
-    finalized: int = 0
+    head: str = ""  # the newest block's hash
+    finalized: int = 0  # the newest final block's height
     peers: int = 0
-    mempool: int = 0
-    turn: Mapping[str, Any] = field(default_factory=dict)
-    last_line: str = ""
-    condition: str = ""
-    detail: str = ""
+    mempool: int = 0  # waiting transactions, executable or not; the column "pending"
+    turn: Mapping[str, Any] = field(default_factory=dict)  # the `_TURN_FIELDS` that the node reports
+    last_line: str = ""  # why the node exited, or the answers of which one was an RPC error; else empty
+    condition: str = ""  # the node's health: LEVEL if all is well, "" if unknown
+    detail: str = ""  # the explanation of the first health problem that the node lists
+    # The current term, if reported: its "number", the count of open "proposals", this node's "role", and more.
     term: Mapping[str, Any] | None = None
 
     def to_json(self) -> dict[str, Any]:
@@ -76,12 +75,16 @@ class Rates:
 
     # The latest rates, oldest first.
     kept: deque[float] = field(default_factory=lambda: deque(maxlen=SPARKLINE_LENGTH))
-    transactions: int = 0
-    _counted: int | None = None  # height up to which blocks have been counted
+    transactions: int = 0  # the total since the first `measure`
+    _counted: int | None = None  # height up to which blocks have been counted; None before the first `measure`
     _at: float = 0.0  # monotonic time of the last count
 
     async def measure(self, network: LocalNetwork, samples: Sequence[NodeSample]) -> float:
-        """Count the transactions in the blocks since the last call; record and return their rate per second."""
+        """Count the transactions in the blocks since the last call; record and return their rate per second.
+
+        `samples` must be in the order of `network.members`. The first call only sets the starting point. No height is
+        counted again, neither after a reorganisation nor after a failed query, so the figures are approximate.
+        """
         now = time.monotonic()
         height = max((sample.height for sample in samples), default=0)
         if self._counted is None:
@@ -107,11 +110,11 @@ async def _count_transactions(node: LocalNode, after: int, last: int) -> int:
         answers = await node.client.batch(calls)
     except (Unreachable, RpcError):
         return 0
-    return sum(int(answer, 16) for answer in answers if isinstance(answer, str))
+    return sum(int(answer, 16) for answer in answers if isinstance(answer, str))  # a failed call counts as 0
 
 
 async def sample(network: LocalNetwork) -> list[NodeSample]:
-    """Sample every node of the network."""
+    """Sample all nodes concurrently; the result is in the order of `network.members`."""
     return list(await asyncio.gather(*(_sample_node(node) for node in network.members)))
 
 
@@ -125,6 +128,7 @@ async def _sample_node(node: LocalNode) -> NodeSample:
             "" if node.running else why_ended(node.log_tail(), node.exit_code, shutil.disk_usage(node.folder).free)
         )
         return NodeSample(node.name, node.rpc_url, pid, answers=False, last_line=last_line)
+    # `batch` raises only if the whole request fails. A single call's error is returned in place of its result.
     if isinstance(status, RpcError) or isinstance(consensus, RpcError):
         return NodeSample(node.name, node.rpc_url, pid, answers=False, last_line=f"{status} {consensus}")
     pool, conditions = status["mempool"], status.get("conditions") or [{}]
@@ -151,7 +155,7 @@ def why_ended(log: str, exit_code: int | None, disk_free: int) -> str:
     `disk_free` is in bytes; on a full disk the error may be missing from the log.
     """
     lines = log.splitlines()
-    for marker in ("error: ", "node-failed"):
+    for marker in ("error: ", "node-failed"):  # the command's own error line, else the node's log event
         matches = [line for line in lines if marker in line]
         if matches:
             return matches[-1][matches[-1].index(marker) :].removeprefix("error: ")
@@ -159,7 +163,7 @@ def why_ended(log: str, exit_code: int | None, disk_free: int) -> str:
         return "its disk is full"
     if exit_code is not None and exit_code < 0:
         return f"killed from outside by signal {-exit_code}"
-    if lines and "[info" not in lines[-1]:
+    if lines and "[info" not in lines[-1]:  # not a routine log line: perhaps the end of a traceback
         return lines[-1]
     if exit_code:
         return f"ended with {exit_code}: {EXIT_CODES.get(exit_code, 'unknown exit code')}"
@@ -173,7 +177,7 @@ def draw(
     rows = [dict(zip(_COLUMNS, _row(node, names), strict=True)) for node in samples]
     widths = {column: max([len(column), *(len(row[column]) for row in rows)]) for column in _COLUMNS}
 
-    def fits(gap: int) -> bool:
+    def fits(gap: int) -> bool:  # `gap`: spaces between the columns still in `widths`
         return sum(widths.values()) + gap * (len(widths) - 1) <= width
 
     for column in _OPTIONAL_COLUMNS:
@@ -187,6 +191,7 @@ def draw(
     for node, row in zip(samples, rows, strict=True):
         table.add_row(*(Text(row[column]) for column in widths), style="" if node.answers else "red")
     parts: list[RenderableType] = [table, Text(_rate_line(rates)), *map(Text, _term_lines(samples))]
+    # `readable` escapes control characters in text that comes from a node.
     parts += [Text(f"{node.name}: {readable(node.last_line)}", style="red") for node in samples if node.last_line]
     parts += [
         Text(f"{node.name} reports {node.condition}{node.detail and ': '}{readable(node.detail)}", style="yellow")
@@ -197,6 +202,7 @@ def draw(
 
 
 def _row(node: NodeSample, names: Mapping[str, str]) -> tuple[str, ...]:
+    """Return the cells for `_COLUMNS`. The process is "another" if one answers that `up` did not start."""
     if not node.answers:
         return (node.name, "no answer" if node.pid else "ended", "", "", "", "", "", str(node.pid or ""))
     numbers = f"{node.finalized:,}", str(node.peers), str(node.mempool)
@@ -205,7 +211,7 @@ def _row(node: NodeSample, names: Mapping[str, str]) -> tuple[str, ...]:
 
 
 def _term_lines(samples: Sequence[NodeSample]) -> list[str]:
-    """Describe the latest term and the nodes without a vote; nothing until a change is proposed."""
+    """Describe the newest term that any node reports, and each non-validator; nothing in term 0 without proposals."""
     terms = {node.name: node.term for node in samples if node.term}
     latest = max(terms.values(), key=lambda term: (term["number"], term["proposals"]), default=None)
     if latest is None or not (latest["number"] or latest["proposals"]):

@@ -1,15 +1,20 @@
 """Paged RPC methods over the address index: an account's transactions, token transfers and holders.
 
-The index (`chain.address_index`) has several kinds of rows for an address:
+Block explorers list what concerns one address, which would otherwise take a scan of the whole chain. The index
+(`chain.address_index`) has sorted *rows* for each address, and `kind` selects what they point to:
 
-- SENT, MET, CREATED: a transaction that it sent, that involves it otherwise, or that created it.
-- TOKEN, HOLDER: a token transfer in which it is the token's contract, or the sender or recipient.
-- HAS_HAD, WAS_HAD_BY: a token that the account has ever held, or an account that has ever held the token.
+- SENT, MET, CREATED: a transaction that the address sent, that involves it otherwise, or that created it.
+- TOKEN: a transfer of the token with this address. HOLDER: a token transfer from or to this address.
+- HAS_HAD: a token that this account has ever held. WAS_HAD_BY: an account that has ever held this token.
 
-A `Place` is a position in the chain: block number, transaction index and log index. A page's cursor is the encoded
-`Place` of its last entry. In lists of balances it is the last address, followed by the 32-byte token id if there is
-one. `first_block` adds the key "first" to a page if old blocks are not covered. `Finds.OWN` tells a fork of a remote
-chain to search only its local blocks.
+A page's "next" is the `cursor` for the following page, or None at the end. There are two sorts of list:
+
+- Events go back in time from a `Place` (block number, transaction index, log index), which is excluded: at first END,
+  which lies after all others, then the cursor. `find` loads each row's block, transaction and receipt (`IndexHit`).
+- Balances ascend by row: the other party's address, plus a 32-byte token id for ERC-1155. The cursor is the last row.
+
+`first_block` gives {"first": the oldest block covered} on a pruned node or a *fork* (a development chain that continues
+a remote one), and otherwise {}. The handlers' docstrings appear in the RPC reference.
 """
 
 import asyncio
@@ -73,6 +78,8 @@ async def history_of(context: Context, address: bytes, cursor: bytes | None, cou
     If the node may lack entries, the last page ends with one of kind `note`, whose `note` says why.
     """
     entries: list[dict[str, Any]] = []
+    # An event is a transaction, a token log or a block's earnings. A cursor cannot point inside one, so all its entries
+    # go on the same page, which may then exceed `count`.
     async for hit in events_of(context, address, Place.decode(cursor) if cursor else END):
         for entry in entries_of(context, hit, address):
             entries.append(entry)
@@ -93,6 +100,7 @@ async def transfers_of_holder(context: Context, holder: bytes, cursor: bytes | N
 
 
 async def _transfers(context: Context, kind: int, address: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
+    """Return the transfers in `count` logs of the kind TOKEN or HOLDER. One ERC-1155 log may hold several."""
     hits, next_cursor = await page_of(context, (kind,), address, cursor, count)
     transfers = [entry for hit in hits for entry in transfers_json(hit)]
     return {"transfers": transfers, "next": next_cursor, **first_block(context)}
@@ -101,7 +109,7 @@ async def _transfers(context: Context, kind: int, address: bytes, cursor: bytes 
 async def page_of(
     context: Context, kinds: tuple[int, ...], address: bytes, cursor: bytes | None, count: int
 ) -> tuple[list[IndexHit], str | None]:
-    """Return one page and the cursor of the next."""
+    """Return up to `count` hits older than `cursor`, newest first, and the next cursor if more exist."""
     page: list[IndexHit] = []
     async for hit in find(context, kinds, address, end=Place.decode(cursor) if cursor else END):
         if len(page) == count:
@@ -126,6 +134,8 @@ async def holders_of(context: Context, token: bytes, cursor: bytes | None, count
     It is at least 1 if no transaction has created the token, as for one from the genesis file (`new network --alloc`).
     """
     page = await _holdings(context, WAS_HAD_BY, token, cursor, count)
+    # A token that no transaction created may have holders from the genesis state, whom no transfer log has put into the
+    # index. So report block 0 as not covered.
     if "first" not in page and await first_of(find(context, (CREATED,), token)) is None:
         page["first"] = 1
     return page
@@ -133,6 +143,7 @@ async def holders_of(context: Context, token: bytes, cursor: bytes | None, count
 
 async def _holdings(context: Context, kind: int, address: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
     """Return a page of non-zero balances. The index lists past holders too, so the contracts are queried."""
+    # `up_to_date` first indexes any new blocks. It raises RpcError if the index is disabled or far behind.
     rows: Iterator[bytes] = row_suffixes(await up_to_date(context), kind, address, cursor or b"")
     name, list_name = ("token", "tokens") if kind == HAS_HAD else ("holder", "holders")
     balances = []
@@ -149,11 +160,11 @@ async def _holdings(context: Context, kind: int, address: bytes, cursor: bytes |
 
 
 async def _balance(context: Context, token: bytes, holder: bytes, token_id: bytes) -> int:
-    """Call `balanceOf`; return 0 if the call fails or the contract is gone."""
+    """Call `balanceOf` at the head; return 0 if it fails or the contract is gone. Only ERC-1155 has a `token_id`."""
     data = (_BALANCE_OF_ID_SELECTOR if token_id else _BALANCE_SELECTOR) + holder.rjust(32, b"\0") + token_id
     fields = {"to": token, "input": data, "gas": BALANCE_GAS_MAX}
     call = await prepare_call(context, fields, context.view.head, accounts={}, block={})  # no overrides
-    result = await call.ask()
+    result = await call.ask()  # executes it without changing the state
     return int.from_bytes(result.output) if result.succeeded and len(result.output) == 32 else 0
 
 
@@ -177,13 +188,18 @@ def _read_page_size(value: Any) -> int:
 
 
 _CURSOR_HELP = "`next` of the previous page; omit it for the first page."
+# Types of parameters, unrelated to the kinds of rows: name, description, parser and example.
 CURSOR = Kind("cursor", _CURSOR_HELP, _cursor_parser(PLACE_BYTES), "0x0000000010000002000000")
 BALANCE_CURSOR = Kind("cursor", _CURSOR_HELP, _cursor_parser(ADDRESS_BYTES), ADDRESS.example)
 PAGE_SIZE = Kind("page size", f"A quantity or a number, from 1 to {PAGE_MAX}.", _read_page_size, PAGE_DEFAULT)
 
 
 def register(table: MethodTable) -> None:
-    """Add this file's methods."""
+    """Add this file's methods. `Finds.OWN` tells a fork to search only its local blocks.
+
+    `add(...)` returns a decorator for the handler, which gets the `Context` and then the parsed parameters in order. A
+    `Parameter` takes a name, a type and optionally a default. `returns` and `example` are for the RPC reference.
+    """
     add = table.add
     cursor, balance_cursor = Parameter("cursor", CURSOR, None), Parameter("cursor", BALANCE_CURSOR, None)
     count = Parameter("count", PAGE_SIZE, PAGE_DEFAULT)

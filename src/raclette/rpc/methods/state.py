@@ -1,4 +1,12 @@
-"""RPC methods for account state: balances, nonces, code, storage and proofs."""
+"""RPC methods for account state: balances, nonces, code, storage and proofs.
+
+Each handler reads the state after the block that `ref` names by number, hash or tag, such as "latest".
+`context.lookup.require_state` returns that block's (header, state), or raises RpcError if it is unknown or pruned.
+The *ledger*, the chain's state machine, interprets the state. On a ledger without contracts, code and storage read
+as empty. The handlers' docstrings appear in the RPC reference.
+
+JSON-RPC has two hex forms: a *quantity* (`hex`) has no leading zeros, and *data* (`hex_data`) has two digits a byte.
+"""
 
 import sys
 from typing import Any, NamedTuple
@@ -28,22 +36,22 @@ from raclette.rpc.parameter_types import (
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 
-# Storage keys in one eth_getProof (geth: 1,024).
+# Most storage slots in one eth_getProof (as in geth) or eth_getStorageValues.
 STORAGE_KEYS_MAX = 1_024
 SLOT_BYTES = 32
-_ACCOUNT_FIELDS = 4
+_ACCOUNT_FIELDS = 4  # nonce, balance, storage root and code hash
 _ZERO_WORD = "0x" + "00" * 32
 
 
 class Slot(NamedTuple):
-    """A storage slot's 32-byte key and its spelling in the response."""
+    """A storage slot's 32-byte key and its spelling in the response of eth_getProof (see `_read_slot`)."""
 
     key: bytes
     shown: str
 
 
 def ask_ledger(context: Context, path: str, arguments: list[Any], state: StateReader) -> Any:
-    """Run a ledger query. Raises RpcError if the ledger has no such query."""
+    """Run the ledger's query named `path`, such as "balance". Raises RpcError if it is unknown or misused."""
     try:
         return context.view.ledger.query(path, arguments, state)
     except UnknownQuery as error:
@@ -53,7 +61,11 @@ def ask_ledger(context: Context, path: str, arguments: list[Any], state: StateRe
 
 
 async def list_permissions(context: Context, header: Header) -> Any:
-    """Run the query `permissions` without arguments in a thread, since it reads all holders. Raises RpcError."""
+    """Return who holds which permissions after a block, for handlers in other modules. Raises RpcError.
+
+    The query reads every holder, so it runs in a thread with a limited share of the CPU, on a snapshot that new blocks
+    do not change.
+    """
     state = (await context.lookup.snapshot(context.view, header)).state
     return await context.lookup.run_throttled(context.client, lambda: ask_ledger(context, PERMISSIONS, [], state))
 
@@ -111,20 +123,22 @@ async def proof(context: Context, address: bytes, slots: list[Slot], ref: BlockR
     """
     require_accounts(context.view)
     header, state = await context.lookup.require_state(context.view, ref)
-    # Read the values before the next await, during which the chain may advance.
+    # Read the values before the next await, during which the chain may advance and change a live `state`.
     words = [_slot_value(context, address, slot, state) for slot in slots]
     trie_nodes = await context.lookup.prove(context.view, header, address)
-    if trie_nodes is None:
+    if trie_nodes is None:  # pruned; an absent account would still have a proof
         raise state_not_kept(context.view, header)
     # Verifying the proof yields the stored record, or None if the account does not exist.
     record = verify_proof(header.state_root, keccak256(address), trie_nodes)
+    # The state trie also holds the ledger's other records, whose keys can look like addresses.
     if record is not None and not is_account(record):
         raise server_error(
             f"{hex_data(address)} is the state key of another record, such as an election; it is not an account"
         )
+    # An absent account is reported as an empty one. RLP encodes a zero nonce or balance as b"".
     fields = (b"", b"", EMPTY_ROOT, EMPTY_CODE_HASH) if record is None else _account_fields(record)
     nonce, amount, storage_hash, code_hash = fields
-    proofs: list[list[bytes]] | None = [[]] * len(slots)
+    proofs: list[list[bytes]] | None = [[]] * len(slots)  # an empty storage trie needs no nodes to prove absence
     if storage_hash != EMPTY_ROOT:
         keys = [int.from_bytes(slot.key) for slot in slots]
         proofs = await context.lookup.prove_slots(context.view, header, address, keys)
@@ -150,7 +164,10 @@ def _account_fields(record: bytes) -> tuple[bytes, ...]:
 
 
 def _read_slot(value: Any) -> Slot:
-    """Parse a slot of up to 64 hex digits. As in geth, 32 bytes are echoed as data, fewer as a quantity."""
+    """Parse up to 64 hex digits, with or without 0x. As in geth, 32 bytes are echoed as data, fewer as a quantity.
+
+    The dispatcher prefixes a ValueError with "invalid argument N", but sends an RpcError with exactly its own text.
+    """
     if not isinstance(value, str):
         raise ValueError("non-string where hex data is expected")
     digits = value[2:] if value[:2] in ("0x", "0X") else value
@@ -173,13 +190,19 @@ def _read_slots_by_address(value: Any) -> dict[bytes, list[Slot]]:
     return {read_address(address): read_list(_read_slot, sys.maxsize)(slots) for address, slots in value.items()}
 
 
+# Types of parameters: name, description, parser and example.
 SLOT = Kind("slot", "A storage slot: up to 32 bytes in hex, or a quantity.", _read_slot, "0x0")
 SLOTS = Kind("slots", "Storage slots.", read_list(_read_slot, STORAGE_KEYS_MAX), [])
 SLOTS_BY_ADDRESS = Kind("slots by address", "An object.", _read_slots_by_address, {ADDRESS.example: ["0x0"]})
 
 
 def register(table: MethodTable) -> None:
-    """Add this file's methods."""
+    """Add this file's methods. `add(...)` returns a decorator for the handler, which gets the parameters parsed.
+
+    `Reads` lets a development chain that continues a remote one forward requests about remote blocks. A `Parameter`
+    takes a name, a type and optionally a default. For the tag "pending", the type BLOCK has a block built from the
+    mempool, whereas KNOWN_BLOCK passes the tag on, and lookups read it as "latest".
+    """
     address, block = Parameter("address", ADDRESS), Parameter("block", BLOCK, LATEST)
     add = table.add
     add("eth_getBalance", Reads.STATE, address, block, returns="quantity (wei)", example="0x56bc75e2d63100000")(balance)
