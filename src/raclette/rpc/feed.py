@@ -1,8 +1,14 @@
-"""Fan-out of host notices to subscribers; each notification is encoded once.
+"""Pushes a node's events to RPC subscribers, encoding each notification once for all of them.
 
-A *notice* is an event of the node (the host): `NewHead`, or `Accepted` for a transaction that entered the mempool. The
-subscribers are WebSocket sessions (`eth_subscribe`) and filters of pending transactions. The feed shares the event loop
-with consensus, so it runs within RPC's CPU budget and yields regularly with `asyncio.sleep(0)`.
+The subscribers are WebSocket sessions (`eth_subscribe`) and filters of pending transactions. Each picks a *topic*, a
+kind of subscription (unrelated to the topics of an EVM log). The topics have three sources:
+
+- Heads and logs: the node's notice `NewHead`, with the blocks `added` and, in a reorganisation, `removed`.
+- Pending transactions: its notice `Accepted`, for a transaction that has entered the mempool.
+- The sync state, which is polled.
+
+The feed shares the event loop with consensus, so it runs within RPC's CPU budget and yields with `asyncio.sleep(0)`
+after each *turn*, a short stretch of work. Subscribers may come and go at every yield.
 """
 
 import asyncio
@@ -29,7 +35,7 @@ Deliver = Callable[[bytes], None]
 FEED = "feed"
 # Deliveries between two yields: less than a millisecond's work.
 DELIVERIES_PER_TURN = 256
-# Unmatched logs between two yields.
+# Most logs that are skipped without a yield. Delivering a log always yields.
 LOGS_PER_TURN = 100
 
 # The topics. Those with a comma are internal variants of a subscription, which differ in their encoding.
@@ -47,12 +53,12 @@ SYNCING_FIRST_S = 0.1
 
 
 class Feed:
-    """Subscribers by topic. Host notices are requested only while a topic has subscribers."""
+    """The subscribers of all topics. Each source runs in a task, and only while one of its topics has subscribers."""
 
     def __init__(self, backend: Backend, loop_budget: LoopTimeBudget) -> None:
         self._backend = backend
         self._loop_budget = loop_budget
-        # Keys are subscription ids; a dictionary keeps the order in which they came.
+        # Callbacks by topic, then by subscription id, which must be unique across topics.
         self._subscribers: dict[str, dict[str, Deliver]] = {
             NEW_HEADS: {},
             WHOLE_HEADS: {},
@@ -61,21 +67,21 @@ class Feed:
             LOGS: {},
             SYNCING: {},
         }
-        # Which logs each subscriber wants.
+        # The filters of the LOGS subscribers; finds the subscription ids for a log. False while it is empty.
         self._log_filters = LogIndex()
         # For each type of notice, its open stream and the task that reads it.
         self._streams: dict[type, tuple[NoticeStream, asyncio.Task[None]]] = {}
         self._sync_poller: asyncio.Task[None] | None = None
 
     def add(self, topic: str, subscription: str, deliver: Deliver) -> None:
-        """Deliver `topic` from now on. Sync subscribers also get the current state."""
+        """Deliver `topic` from now on; for LOGS, use `add_logs`. Sync subscribers also get the current state."""
         self._subscribers[topic][subscription] = deliver
         if topic == SYNCING:
             asyncio.get_running_loop().call_later(SYNCING_FIRST_S, self._send_first_sync_state, subscription)
         self._update_sources()
 
     def add_logs(self, wanted: LogCriteria, subscription: str, deliver: Deliver, client: str = "") -> None:
-        """Deliver matching logs from now on. Raises RpcError if the client's or the total limit is reached."""
+        """Deliver matching logs from now on. Raises RpcError if the filters of `client`, or of all, grow too large."""
         self._log_filters.add(subscription, client, wanted)
         self.add(LOGS, subscription, deliver)
 
@@ -87,7 +93,7 @@ class Feed:
         self._update_sources()
 
     async def close(self) -> None:
-        """Stop listening to the host."""
+        """Drop all subscribers, and wait until the tasks of the sources have ended."""
         for subscribers in self._subscribers.values():
             subscribers.clear()
         tasks = [task for _, task in self._streams.values()] + ([self._sync_poller] if self._sync_poller else [])
@@ -115,11 +121,11 @@ class Feed:
 
     def _send_first_sync_state(self, subscription: str) -> None:
         deliver = self._subscribers[SYNCING].get(subscription)
-        if deliver is not None:
+        if deliver is not None:  # it may have unsubscribed during the delay
             deliver(orjson.dumps(self._sync_state()))
 
     def _sync_state(self) -> Any:
-        """Return the sync state in geth's format."""
+        """Return the sync state in geth's format: False, or a dictionary while the node catches up."""
         progress = self._backend.view.syncing()
         return False if progress is None else {"syncing": True, "status": progress_json(progress)}
 
@@ -135,7 +141,8 @@ class Feed:
     async def _run(self, stream: NoticeStream) -> None:
         async for notice in stream:
             try:
-                # Not throttled: the stream drops notices if it falls behind.
+                # Take turns with requests, but skip the extra delay that RPC work gets under load: the stream drops
+                # notices if its reader falls behind.
                 await self._loop_budget.run(FEED, self._publish(notice), is_throttled=False)
             except Exception:  # e.g. from a custom ledger; continue with the next notice
                 log.exception("failed to notify subscribers of %s", type(notice).__name__)
@@ -147,6 +154,7 @@ class Feed:
                     await self._deliver(NEW_HEADS, header_json(header))
                 if self._subscribers[WHOLE_HEADS]:
                     await self._deliver(WHOLE_HEADS, header_json(header, whole=True))
+            # Retract the old branch's logs before sending those of the new one. Heads are not retracted.
             for header in notice.removed if self._log_filters else ():
                 await self._publish_logs(header, removed=True)
             for header in notice.added if self._log_filters else ():
@@ -163,7 +171,7 @@ class Feed:
         may_match = header.logs_bloom != ZERO_BLOOM and self._log_filters.may_be_in(header.logs_bloom)
         block = view.block(header.hash) if may_match else None
         receipts = None if block is None else view.receipts(header.hash)
-        if block is None or receipts is None:
+        if block is None or receipts is None:  # the bloom filter rules out a match, or the node lacks the data
             return
         log_index = 0  # counts across the whole block
         for tx_index, receipt in enumerate(receipts):
@@ -187,6 +195,7 @@ class Feed:
             await asyncio.sleep(0)
 
     async def _deliver(self, topic: str, result: Any) -> None:
+        """Send the JSON value `result` to all current subscribers, even those that leave during a yield."""
         encoded = orjson.dumps(result)
         subscribers = tuple(self._subscribers[topic].values())
         for start in range(0, len(subscribers), DELIVERIES_PER_TURN):

@@ -1,8 +1,11 @@
 """Log filters and log search, which skips blocks by the address index and bloom filters. Source: geth's eth/filters.
 
-`search` answers `eth_getLogs`. Polling filters and subscriptions share `LogCriteria` and the parsers at the end. A
-filter's *choices* are the addresses and topics that it lists. Searches share the event loop with consensus, so they
-yield to it after each *turn*, a short stretch of work.
+`search` answers `eth_getLogs` in two steps. `_candidate_headers` cheaply rules out blocks, by the index from addresses
+to blocks or by each header's bloom filter. `FoundLogs` then reads the receipts of the rest and tests each log exactly.
+Polling filters and subscriptions share `LogCriteria` and the parsers at the end.
+
+`context.view` reads the chain; blocks below `view.first` are pruned. Searches share the event loop with consensus, so
+they yield to it after each *turn*, a short stretch of work.
 """
 
 import asyncio
@@ -42,7 +45,7 @@ CHOICES_MAX = 1_000
 # Most addresses and topics in all installed filters together, and separately in all subscriptions. Each takes about 200
 # bytes.
 CHOICES_KEPT_MAX = 800_000
-# One client's share of a total limit is 1 / CLIENTS_MIN.
+# It takes this many clients to exhaust a total limit: each may use 1 / CLIENTS_MIN of it.
 CLIENTS_MIN = 4
 # Alternatives tested against a block's bloom filter between two yields: less than half a millisecond.
 CHOICES_PER_TURN = 100
@@ -51,16 +54,20 @@ BLOCKS_PER_TURN = 64
 
 
 class LogCriteria(NamedTuple):
-    """A log filter: accepted addresses and accepted topics per position. An empty set matches anything."""
+    """A log filter: accepted addresses and accepted topics per position. An empty set matches anything.
+
+    The topics ({A, B}, {}, {C}) match a log whose first topic is A or B and whose third is C. The members of one set
+    are *alternatives*; the members of all sets together are the filter's *choices*.
+    """
 
     addresses: frozenset[bytes] = frozenset()
     topics: tuple[frozenset[bytes], ...] = ()
 
     def may_be_in(self, bloom: bytes) -> bool:
         """Return whether a block with this bloom filter may contain a match."""
-        choices = filter(None, (self.addresses, *self.topics))
+        constraints = filter(None, (self.addresses, *self.topics))
         return bloom != ZERO_BLOOM and all(
-            any(may_have(bloom, each) for each in alternatives) for alternatives in choices
+            any(may_have(bloom, each) for each in alternatives) for alternatives in constraints
         )
 
     @property
@@ -78,7 +85,7 @@ class LogCriteria(NamedTuple):
                     break
                 if tested % CHOICES_PER_TURN == 0:
                     await asyncio.sleep(0)
-            else:
+            else:  # none of these alternatives is in the block
                 return False
         return True
 
@@ -86,7 +93,7 @@ class LogCriteria(NamedTuple):
         """Return whether the log matches."""
         if self.addresses and log.address not in self.addresses:
             return False
-        if len(self.topics) > len(log.topics):
+        if len(self.topics) > len(log.topics):  # even a wildcard needs a topic at its position
             return False
         return all(
             not alternatives or topic in alternatives
@@ -145,12 +152,15 @@ class FoundLogs:
     """A collector of matching logs as JSON, in `logs`, up to the size limit of a response."""
 
     def __init__(self, context: Context, wanted: LogCriteria) -> None:
-        self.logs: list[orjson.Fragment] = []
+        self.logs: list[orjson.Fragment] = []  # encoded JSON, which orjson embeds unchanged
         self._context, self._wanted = context, wanted
         self._bytes_left = context.limits.response_bytes_max
 
     async def add(self, header: Header | None, *, removed: bool = False) -> None:
-        """Add a block's matching logs, yielding in between. Raises RpcError if the response gets too large."""
+        """Add a block's matching logs, yielding in between. Raises RpcError if the response gets too large.
+
+        None and blocks that the node lacks add nothing. `removed` marks the logs as undone by a reorganisation.
+        """
         await asyncio.sleep(0)
         view = self._context.view
         block = view.block(header.hash) if header and await self._wanted.may_be_in_async(header.logs_bloom) else None
@@ -158,7 +168,7 @@ class FoundLogs:
             return
         receipts = await self._context.lookup.receipts(view, block)
         for _, json in matches(block, receipts, self._wanted.has, removed=removed):
-            text = encode_to_keep(json)
+            text = encode_to_keep(json)  # `orjson.dumps` without its spare buffer space
             self._bytes_left -= len(text) + len(",")
             if self._bytes_left < 0:
                 raise RpcError(RESPONSE_TOO_LARGE, "response too large")
@@ -181,7 +191,7 @@ async def search(context: Context, query: Search) -> list[orjson.Fragment]:
         try:
             await findings.add(header)
         except RpcError as error:
-            if error.code != RESPONSE_TOO_LARGE or header.number == first:
+            if error.code != RESPONSE_TOO_LARGE or header.number == first:  # no shorter range helps with these
                 raise
             # Infura's wording, by which indexers split a range.
             advice = f"Try with this block range [{first:#x}, {header.number - 1:#x}]"
@@ -211,11 +221,12 @@ async def _candidate_headers(context: Context, wanted: LogCriteria, first: int, 
     """
     view, index = context.view, index_of(context) if wanted.addresses else None
     recent_from = first_reorganisable(view, first, last)
-    remaining = on_branch(view, recent_from, last)
-    # Scanning a short range is faster than an index seek for each address.
+    remaining = on_branch(view, recent_from, last)  # part 3; reads the headers now, before any yield
+    # Use the index if the range is too long to be scanned, or takes more than a turn for each address. Scanning a
+    # shorter one is faster than an index seek for each address.
     is_long = last - first > min(context.limits.log_blocks_max, BLOCKS_PER_TURN * len(wanted.addresses))
     if index is not None and is_long and _indexes_logs(view.ledger):
-        first_unindexed = max(first, min(recent_from, index.reached + 1))
+        first_unindexed = max(first, min(recent_from, index.reached + 1))  # `reached` is the last indexed block
         check_range(context, first_unindexed, last)
         async for number in blocks_mentioning(index.reader, wanted.addresses, first, first_unindexed - 1):
             if (found := view.canonical(number)) is not None:
@@ -223,8 +234,9 @@ async def _candidate_headers(context: Context, wanted: LogCriteria, first: int, 
         require_kept(view.first, first, last)  # pruning may have deleted rows meanwhile
         first = first_unindexed
     check_range(context, first, last)
-    if isinstance(view, SkimsHeaders):
-        # This test cannot yield to the event loop, so a large filter is left to `FoundLogs.add`.
+    if isinstance(view, SkimsHeaders):  # part 2
+        # `headers_with(start, count, test)` cannot yield to the event loop. So for a large filter it only skips blocks
+        # without logs, and `FoundLogs.add` tests the bloom filter.
         is_wanted = wanted.may_be_in if wanted.choices <= CHOICES_PER_TURN else _has_logs
         for start in range(first, recent_from, BLOCKS_PER_TURN):
             await asyncio.sleep(0)
@@ -303,7 +315,7 @@ def read_wanted(value: Any) -> LogCriteria:
 
 
 def _read_alternatives(value: Any, read: Any, name: str) -> frozenset[bytes]:
-    """Parse one value, a list, or null for any."""
+    """Parse one value or a list with the function `read`. Null, even in a list, gives the empty set: a wildcard."""
     if value is None:
         return frozenset()
     values = value if isinstance(value, list) else [value]
@@ -336,6 +348,7 @@ def _read_range_end(value: Any, name: str) -> BlockRef:
     return ref
 
 
+# The type of an RPC parameter: its name, description, parser and example.
 SEARCH = Kind(
     "search",
     "An object with `address` (one or several), `topics` (per position one, several, or null for any), and "

@@ -1,6 +1,12 @@
 """JSON rendering of headers, blocks, transactions and receipts. Source: Ethereum's execution-apis.
 
 The `*_json` functions return dictionaries and lists. The `*_text` functions build encoded JSON directly, for speed.
+
+Numbers are hex without padding (`hex`), and bytes have two digits each (`hex_data`). `plain` is for Raclette's own
+methods, where small numbers stay JSON numbers.
+
+A `Transaction` has the fields common to all ledgers (a chain's applications); its `fee` is a price per unit of gas. Its
+`detail` is an `EthereumTransaction`, or a ledger's own type, as for UTXOs.
 """
 
 from collections.abc import Sequence
@@ -30,8 +36,8 @@ BLOB_BASE_FEE = 1
 _NO_BLOOM = ZERO_BLOOM.hex()
 # The position of a transaction that is in no block.
 _PENDING = '"blockHash":null,"blockNumber":null,"blockTimestamp":null,"transactionIndex":null'
-# The header fields that Ethereum's later forks added (`header.LATER_FIELDS`), in order and with their empty values. A
-# header has the first `header.later` of them.
+# The header fields that Ethereum's upgrades from Shanghai on have added, in the order of LATER_FIELDS. `header.later`
+# counts how many of them a header has. Their values are constant here, except that of `blobGasUsed`.
 _LATER = {
     "withdrawalsRoot": "0x" + LATER_FIELDS[0].hex(),
     "blobGasUsed": "0x0",
@@ -47,7 +53,11 @@ def hex_data(data: bytes) -> str:
 
 
 def header_json(header: Header, *, whole: bool = False) -> dict[str, Any]:
-    """Render all hashed fields of a header. Overlong `extraData` is cut unless `whole`; `consensusData` has it all."""
+    """Render a header with all the fields that its hash covers.
+
+    Consensus protocols may put more into `extraData` than Ethereum's clients accept. It is then cut unless `whole`, and
+    the non-standard field `consensusData` has all of it.
+    """
     out = {
         "number": hex(header.number),
         "hash": hex_data(header.hash),
@@ -102,7 +112,7 @@ def block_size(block: Block) -> int:
         if raw[:1] < b"\x80":  # a typed transaction starts with its type byte
             body += len(encode_length(len(raw), 0x80))
     empty_lists = 2 if block.header.later else 1  # one byte each: the uncles, and the withdrawals if present
-    inner = len(block.header.encoded) + len(encode_length(body, 0xC0)) + body + empty_lists
+    inner = len(block.header.encoded) + len(encode_length(body, 0xC0)) + body + empty_lists  # [header, transactions, …]
     return len(encode_length(inner, 0xC0)) + inner
 
 
@@ -123,18 +133,18 @@ def transaction_text(transaction: Transaction, header: Header | None = None, ind
         if header is None
         else f'{_position_prefix(header.hash, header.number, header.timestamp)}"{hex(index)}"'
     )
-    start = f'{{{position},"hash":"0x{transaction.hash.hex()}","from":"0x{transaction.sender.hex()}"'
+    start = f'{{{position},"hash":"0x{transaction.hash.hex()}","from":"0x{transaction.sender.hex()}"'  # an open object
     detail = transaction.detail  # the decoded fields, whose type depends on the ledger
     if not isinstance(detail, EthereumTransaction):
         return (start + _append_fields(_non_ethereum_fields(transaction)) + "}").encode()
     # `_blob_or_set_code_fields` renders the last three fields.
     kind, chain_id, nonce, tip, max_fee, gas, to, value, data, access_list, parity, r, s, _, _, _ = detail
-    price = max_fee if header is None else detail.price(header.base_fee)
-    extra_fields = "" if chain_id is None else f',"chainId":"{hex(chain_id)}"'
+    price = max_fee if header is None else detail.price(header.base_fee)  # pending: no base fee yet, so show the cap
+    extra_fields = "" if chain_id is None else f',"chainId":"{hex(chain_id)}"'  # None: signed without EIP-155
     if kind != LEGACY:
         accesses = orjson.dumps(access_list_json(access_list)).decode() if access_list else "[]"
         extra_fields += f',"yParity":"{hex(parity)}","accessList":{accesses}'
-    if kind >= DYNAMIC_FEE:
+    if kind >= DYNAMIC_FEE:  # the later types BLOB and SET_CODE have the fees of EIP-1559 too
         extra_fields += f',"maxFeePerGas":"{hex(max_fee)}","maxPriorityFeePerGas":"{hex(tip)}"'
     if kind in (BLOB, SET_CODE):
         extra_fields += _append_fields(_blob_or_set_code_fields(detail))
@@ -151,10 +161,11 @@ def _append_fields(fields: dict[str, Any]) -> str:
 
 
 def _address(address: bytes | None) -> str:
+    """Return an address as JSON text, with its quotes."""
     return "null" if address is None else f'"0x{address.hex()}"'
 
 
-@lru_cache(maxsize=1)
+@lru_cache(maxsize=1)  # a block's transactions are rendered one after another
 def _position_prefix(block_hash: bytes, number: int, timestamp: int) -> str:
     """Return the JSON fields that locate a transaction in a block. The caller appends the value of the last one."""
     return (
@@ -212,7 +223,7 @@ def receipt_text(
     to, created, price, extra_fields = None, None, transaction.fee, ""
     if isinstance(detail, EthereumTransaction):
         to, price = detail.to, detail.price(header.base_fee)
-        if to is None:
+        if to is None:  # a contract creation; its address is shown even if it has failed
             created = created_address(transaction.sender, detail.nonce)
         if detail.blobs:
             extra_fields = _append_fields(

@@ -1,8 +1,14 @@
-"""Development chain without a server: its event loop runs in the caller's thread, only during a call.
+"""Synchronous access for tests to the asynchronous development chain, without a server or background work.
 
-`testing.Chain` is the public wrapper of this class. `DevChain` holds the blocks and the state, and `DevBackend` mines
-and serves the RPC methods. A *forked* chain continues the chain of a remote node, `dev.origin`, and fetches state from
-it on demand; `ForkError` is the error for a failure of that node.
+The chain has a private event loop that runs only during `run`. There are three ways in:
+
+- `answer` and `request` go through JSON-RPC, as a client would.
+- `ask` calls an RPC handler directly.
+- `send` and `call` return the EVM's own result. Their `fields` are a parsed transaction object of JSON-RPC, with bytes
+  and integers in place of hex.
+
+`testing.Chain` is the public wrapper. `DevChain` holds the blocks and the state, and `DevBackend` mines. A *forked*
+chain continues that of a remote node (`dev.origin`, otherwise None) and fetches state from it on demand.
 """
 
 import asyncio
@@ -70,16 +76,19 @@ class InProcessChain:
         finalize(self, self._loop.close)  # also without `close`
         # Serialises requests and direct access from several threads.
         self._lock = RLock()
-        self._loop_thread: ThreadPoolExecutor | None = None
+        self._loop_thread: ThreadPoolExecutor | None = None  # only for callers that run an event loop themselves
+        # The calling threads' CPU time in `run`, and the total at which to try the native EVM (infinite once loaded).
         self._cpu_used_s, self._switch_after_s = 0.0, LOAD_S
         self.is_closed = False
-        # Called in the caller's thread before anything that can change the chain.
+        # Called in the caller's thread before anything that can change the chain, perhaps repeatedly. `testing.Chain`
+        # sets it, to restore the chain between Hypothesis examples.
         self.before_use: Callable[[], None] = lambda: None
         dev = self.run(start(options))
         dev.clock.stop()
         self.backend = DevBackend(dev, self._on_block)
-        self._newest_block: Mined | None = None
+        self._newest_block: Mined | None = None  # set by `_on_block`; `send` clears it, then finds its result here
         self._feed = Feed(self.backend, LoopTimeBudget())
+        # What every RPC handler gets. With `has_one_caller`, long work runs inline instead of in worker threads.
         self._context = Context(self.backend, LIMITS, Lookup(has_one_caller=True), Filters(self._feed))
         table = methods_of(self.backend)
         # A reset can replace the chain. Extend the backend's callback to stop the new chain's clock.
@@ -121,7 +130,7 @@ class InProcessChain:
         from raclette.ledgers.evm.native.machine import is_compiled
 
         if self._cpu_used_s > COMPILE_S or is_compiled():
-            best_machine()  # loads the native EVM
+            best_machine()  # called for its side effect: it loads the native EVM
             self._switch_after_s = math.inf
         else:
             self._switch_after_s = COMPILE_S
@@ -133,7 +142,7 @@ class InProcessChain:
             print(line)  # pytest shows it for failed tests
 
     def complete(self, work: Callable[[], T]) -> T:
-        """Run `work`, fetching missing forked state as needed. Raises ForkError."""
+        """Call `work` under the lock. On a fork it is repeated after each fetch of missing state. Raises ForkError."""
         with self._lock:
             self.before_use()
             return work() if self.dev.origin is None else self.run(self.backend.run_fetching(work))
@@ -149,17 +158,17 @@ class InProcessChain:
         """Restore everything as it was at the mark. Raises Misuse if the chain was reset meanwhile."""
         with self._lock:
             reverted_blocks = self.complete(lambda: self.dev.restore(mark.point)) if self.dev is mark.dev else None
-            if reverted_blocks is None:
+            if reverted_blocks is None:  # a reset has replaced `dev`, or has invalidated its restore points
                 raise Misuse(
                     "the chain was reset meanwhile, so the state that was saved before the reset cannot be restored"
                 )
-            self.backend.publish_reverted(reverted_blocks)
+            self.backend.publish_reverted(reverted_blocks)  # tells subscribers of the removed blocks
             if mark.mode != self.backend.mode:
                 self.run(self.backend.restore(mark.mode))
 
     @property
     def version(self) -> object:
-        """Value that changes with everything that `go_back` restores."""
+        """Opaque value for comparisons: while it stays equal, `go_back` has nothing to undo."""
         return self.dev, self.backend.view.version, self.backend.mode
 
     # JSON-RPC
@@ -182,21 +191,21 @@ class InProcessChain:
     # Direct calls, without JSON encoding
 
     def ask(self, method: str, *values: Any) -> Any:
-        """Call an RPC handler with parsed arguments; not for forked chains. Raises RpcError."""
+        """Call an async RPC handler with all its arguments, already parsed; not for forked chains. Raises RpcError."""
         return self.run(self._methods[method].handler(self._context, *values))
 
     def send(self, fields: dict[str, Any]) -> Outcome:
         """Send a transaction, mine it and return its outcome. Raises Refused if no block can contain it."""
 
         async def work() -> tuple[str, Outcome | None]:
-            self._newest_block = None  # a reverted block may contain the very same transaction
+            self._newest_block = None  # a block that `go_back` has undone may contain the very same transaction
             origin = self.dev.origin
             if origin is None:
                 sent_hash = await self._signing.send_unsigned(self._context, fields)
             else:
                 sent_hash = await origin.run_fetching(lambda: self._signing.send_unsigned(self._context, fields))
             outcome = self._outcome_of(sent_hash)
-            if outcome is None:  # automine is off
+            if outcome is None:  # automatic mining is off, or the transaction has to wait
                 await self.backend.mine()
                 outcome = self._outcome_of(sent_hash)
             return sent_hash, outcome
@@ -228,6 +237,7 @@ class InProcessChain:
         dev, ledger = self.dev, self.dev.ledger
 
         def work() -> Result:
+            # Only its `block_hash` is used, which serves the opcode BLOCKHASH.
             snapshot = StateSnapshot(dev.state, lambda number: dev.chain.hash_before(dev.head.parent_hash, number))
             nonce = read_account(dev.state, fields["from"]).nonce
             message = ledger.message(fields["from"], unsigned_transaction(fields, nonce, LIMITS.call_gas_max))

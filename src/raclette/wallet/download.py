@@ -1,8 +1,13 @@
-"""Downloads from untrusted links on a chain, with protection against server-side request forgery.
+"""Downloads a shared file from a link that anyone may have published on a chain.
 
-Only http and https are fetched, and only from public addresses unless the user allows private ones. Cloud metadata
-addresses are never fetched. The connection goes to the checked address, which defeats DNS rebinding, and redirects are
-checked like links. No password, cookie or proxy setting of the user is sent or used.
+Such a link could point into the user's own network (server-side request forgery). So for the link and each redirect:
+
+1. `parse_link` accepts only http and https.
+2. `_allowed_addresses` resolves the host, and requires public addresses, or private ones if the user allows them. Only
+   a server that the user has chosen (`is_trusted`) is exempt.
+3. `_download` connects to a checked address. A second DNS lookup could give another one (DNS rebinding).
+
+No password, cookie or proxy setting of the user is sent or used.
 """
 
 import asyncio
@@ -25,7 +30,8 @@ Resolve: TypeAlias = Callable[[str, int], Awaitable[Sequence[str]]]
 REDIRECTS_MAX = 5
 # A download fails after this many seconds without any byte.
 SILENCE_S = 30.0
-# It also fails when it is this many seconds behind a download at SLOWEST_BYTES_PER_SECOND. Redirects count too.
+# It also fails when it falls this many seconds behind the rate SLOWEST_BYTES_PER_SECOND, so that a server cannot hold
+# it with a trickle. Being faster earns no lead, and the time for redirects counts.
 LAG_LIMIT_S = 60.0
 _PORTS = {"http": 80, "https": 443}
 _REDIRECTS = (301, 302, 303, 307, 308)
@@ -36,10 +42,10 @@ _PRIVATE = tuple(
         ("127.0.0.0/8", "::1/128", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"),
     )
 )
-# All public addresses of IPv6 are in the first (RFC 4291); the second has IPv4 addresses inside (RFC 6052).
+# The range of all public IPv6 addresses (RFC 4291), and the one whose last 32 bits are an IPv4 address (RFC 6052).
 _GLOBAL_6, _NAT64 = ip_network("2000::/3"), ip_network("64:ff9b::/96")
-# Metadata services that are not at a link-local address: Azure, Alibaba Cloud, Oracle Cloud, AWS and Google Cloud by
-# IPv6.
+# Cloud metadata services, which can reveal a machine's credentials: Azure, Alibaba, Oracle, AWS, Google. The usual
+# link-local address needs no entry, since it is neither public nor in _PRIVATE.
 _METADATA = frozenset(
     map(ip_address, ("168.63.129.16", "100.100.100.200", "192.0.0.192", "fd00:ec2::254", "fd20:ce::254"))
 )
@@ -60,7 +66,7 @@ def parse_link(text: str) -> "httpx.URL":
     try:
         url = httpx.URL(text) if len(text) <= LINK_MAX else httpx.URL()
     except httpx.InvalidURL:
-        url = httpx.URL()
+        url = httpx.URL()  # the empty URL is refused below
     if url.scheme not in _PORTS or not url.host or url.userinfo or len(str(url)) > LINK_MAX:
         accepted = f"an http or https address of at most {LINK_MAX:,} characters, without user name and password"
         shown = "with an @" if "@" in text else repr(text[:80])  # a password is not repeated
@@ -85,7 +91,9 @@ class Downloader:
     async def fetch(self, link: str, size: int, write: Callable[[bytes], None], *, is_trusted: bool = False) -> None:
         """Pass the bytes at `link`, expected to be `size`, to `write`. Raises NotFetched and errors of `write`.
 
-        `is_trusted`: the user gave this link, so its server may have any address.
+        `size` only serves the timeout: the caller must check length and content, and can stop the download by raising
+        in `write`. `is_trusted` means that the user chose the server, which may then have any address. Redirects to
+        another scheme, host or port are still checked.
         """
         import httpx
 
@@ -100,7 +108,7 @@ class Downloader:
         try:
             url = _parse_untrusted_link(link)
             trusted_origin = _origin_of(url) if is_trusted else None
-            # Each byte that is reported postpones the deadline.
+            # This binds `report_progress` for `write_and_count`. Each reported byte postpones the deadline.
             async with progress_timeout(LAG_LIMIT_S) as report_progress:
                 for _ in range(1 + REDIRECTS_MAX):
                     addresses = await self._allowed_addresses(url, is_trusted=_origin_of(url) == trusted_origin)
@@ -137,6 +145,7 @@ class Downloader:
         # Plain HTTP and an injected transport need no TLS context.
         verify = httpx.create_ssl_context() if url.scheme == "https" and self._transport is None else False
         client = httpx.AsyncClient(transport=self._transport, verify=verify, trust_env=False, timeout=SILENCE_S)
+        # "identity" asks for no compression: `aiter_raw` passes the bytes on without decompressing them.
         headers = {"host": url.netloc.decode(), "accept-encoding": "identity", "user-agent": "raclette"}
         failure: httpx.HTTPError = httpx.ConnectError("no address")
         async with client:
@@ -156,14 +165,14 @@ class Downloader:
                             write(piece)
                         return None
                 except (httpx.ConnectError, httpx.ConnectTimeout) as error:
-                    failure = error
+                    failure = error  # nothing is written yet, so the next address can start afresh
         raise failure
 
 
 def kind_of(address: str) -> str:
     """Classify an address as "public", "private" or "forbidden" (metadata, link-local and non-host addresses)."""
     ip = _unwrap_ipv4(ip_address(address.partition("%")[0]))  # a scope (RFC 4007) leads to the same address
-    if ip in _METADATA:
+    if ip in _METADATA:  # first, because some of them lie in private or public ranges
         return "forbidden"
     if any(ip in network for network in _PRIVATE):
         return "private"
@@ -181,7 +190,7 @@ def _unwrap_ipv4(address: IPv4Address | IPv6Address) -> IPv4Address | IPv6Addres
 
 
 def _parse_untrusted_link(link: str) -> "httpx.URL":
-    """Parse a link that the user did not type. Raises NotFetched."""
+    """Parse like `parse_link`, but raise NotFetched, after which the caller can try another source."""
     try:
         return parse_link(link)
     except ConfigError as error:

@@ -1,8 +1,13 @@
 """Checks a node's RPC answers for consistency with the request.
 
-A public key must match its address, and a transaction must match its hash and sender. `RpcClient` calls `verify` on
-every answer. SECURITY.md lists what a client cannot check. In a node's JSON, an Ethereum transaction has the field
-`input`; a transaction in a ledger's own format has only its bytes, as `raw`.
+A node may lie, for example with its own public key in place of a recipient's. Some lies show without any knowledge of
+the chain: a public key must hash to its address, and a transaction must match its hash and sender. `RpcClient` calls
+`verify` on every answer; methods that are not in `_CHECKS` pass. SECURITY.md lists what a client cannot check.
+
+A transaction's JSON has one of two forms:
+
+- Ethereum's, recognised by the field `input`. It is encoded again, to compute the hash and recover the signer.
+- A ledger's own, such as a UTXO spend, with its bytes in `raw`. Only the hash is checked.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -26,7 +31,7 @@ from raclette.primitives.keys import address_of, checksum_address, parse_address
 from raclette.wallet.rpc_errors import FalseAnswer, refusing_malformed
 
 _Json = Mapping[str, Any]
-# From this value on, a legacy transaction's `v` contains the chain id (EIP-155).
+# A legacy transaction's `v` is 27 + parity or, with EIP-155, 35 + 2 * chain id + parity.
 _PROTECTED_V = 35
 
 
@@ -36,7 +41,7 @@ def verify(method: str, parameters: Sequence[Any], result: Any) -> None:
     if check is None or result is None:
         return
     try:
-        with refusing_malformed(method, RacletteError):
+        with refusing_malformed(method, RacletteError):  # missing fields and failed parsing become FalseAnswer too
             check(parameters, result)
     except _Mismatch as mismatch:
         raise FalseAnswer(method, str(mismatch)) from None
@@ -53,10 +58,11 @@ def is_impersonated(transaction: _Json) -> bool:
 
 
 class _Mismatch(Exception):
-    """Two parts of an answer, or the answer and the request, that contradict each other."""
+    """A contradiction within an answer, or with the request. `verify` adds the method's name."""
 
 
 def _check_key(address: str, key: str | None) -> None:
+    """Check that `key` belongs to `address`. None, for an unknown key, passes."""
     expected = parse_address(address)
     if key is not None and (owner := address_of(read_bytes(key))) != expected:
         raise _Mismatch(f"the public key for {checksum_address(expected)} is that of {checksum_address(owner)}")
@@ -71,6 +77,8 @@ def _check_query(parameters: Sequence[Any], result: Any) -> None:
     key = result.get("public_key") if isinstance(result, dict) else result
     if path not in ("public_key", "account", "whois") or not is_public_key(key):
         return
+    # `whois` takes a name, so the address comes from the answer, and nothing proves that it owns the name. The other
+    # two queries take the address as their first argument.
     _check_key(result["address"] if path == "whois" else parameters[1][0], key)
 
 
@@ -94,10 +102,11 @@ def _check_transaction(expected_hash: str, transaction: _Json) -> None:
     if "raw" in transaction:
         _check_hash(expected_hash, keccak256(read_bytes(transaction["raw"])))
         if "input" not in transaction:
+            # The hash does not vouch for these JSON fields, yet a caller might believe them.
             if "value" in transaction or "to" in transaction:
                 raise _Mismatch("the transaction has a recipient or a value, but not the fields that prove them")
             return
-    fields = _parse_signed_fields(transaction)
+    fields = _parse_signed_fields(transaction)  # also beside `raw`: both forms must then match the hash
     raw = encode_transaction(fields)
     _check_hash(expected_hash, keccak256(raw))
     if (named := parse_address(transaction["from"])) != (signer := _sender(raw, fields.chain_id or 0)):
@@ -112,9 +121,11 @@ def _check_receipt(parameters: Sequence[Any], receipt: _Json) -> None:
 
 
 def _sender(raw: bytes, chain_id: int) -> bytes:
-    # An impersonated transaction is "stamped": it states its sender in place of a signature.
+    """Return the sender of an encoded transaction. `chain_id` is its own, or 0: the chain is not checked here."""
+    # A development chain can send as any account. Such a transaction states its sender in place of a signature.
     if stamped := read_stamped(raw):
         return stamped[0]
+    # Accept every type, and signatures from before EIP-155 and EIP-2: the question is who signed, not what is valid.
     types = (*ORDINARY, BLOB, SET_CODE)
     return decode_authored(raw, chain_id, allow_unprotected=True, allow_high_s=True, types=types).sender
 
@@ -130,7 +141,7 @@ def _parse_signed_fields(answer: _Json) -> EthereumTransaction:
 
     kind = number("type") if answer.get("type") else LEGACY
     tip_key, fee_key = ("maxPriorityFeePerGas", "maxFeePerGas") if kind >= DYNAMIC_FEE else ("gasPrice", "gasPrice")
-    chain_id = (number("chainId") or None) if answer.get("chainId") else None
+    chain_id = (number("chainId") or None) if answer.get("chainId") else None  # "0x0" also means none
     v = number("v" if kind == LEGACY or not answer.get("yParity") else "yParity")
     if kind == LEGACY and chain_id is None and v >= _PROTECTED_V:
         chain_id = (v - _PROTECTED_V) // 2
@@ -165,6 +176,7 @@ def _parse_signed_fields(answer: _Json) -> EthereumTransaction:
 
 
 def _check_pending(sender: str, transactions: _Json) -> None:
+    """Check one sender's mempool transactions, given as {nonce: transaction}."""
     for transaction in transactions.values():
         _check_transaction(transaction["hash"], transaction)
         if parse_address(transaction["from"]) != parse_address(sender):
@@ -195,6 +207,7 @@ def _check_removals(_: Sequence[Any], answer: _Json) -> None:
         _check_transaction(removal["transaction"]["hash"], removal["transaction"])
 
 
+# The check for each method, called with its parameters and a non-null result. The raw transaction "0x" counts as null.
 _CHECKS: Mapping[str, Callable[[Sequence[Any], Any], None]] = {
     "eth_getRawTransactionByHash": lambda params, raw: (
         None if raw == "0x" else _check_hash(params[0], keccak256(read_bytes(raw)))

@@ -1,7 +1,10 @@
 """Command `raclette chain tx`: the status, parties, amount and fee of a transaction on any ledger.
 
-A *ledger* is the application that a chain runs. Its *capabilities* decide how a transaction is decoded: PAYMENTS (it
-has money), OUTPUTS (it uses UTXOs, as the ledger `coins` does) and CONTRACTS (it runs the EVM).
+`_look_up` merges the node's answers into one dictionary, `fields`, which --json prints and `_display_fields` words. The
+node is not trusted: `RpcClient` checks that a transaction matches its hash, and raises FalseAnswer otherwise.
+
+Decoding depends on the *capabilities* of the ledger, the application that the chain runs: PAYMENTS (it has money),
+OUTPUTS (it uses UTXOs, as the ledger `coins` does) and CONTRACTS (it runs the EVM).
 """
 
 from collections.abc import Mapping
@@ -37,10 +40,11 @@ from raclette.wallet.status_reasons import UNRECORDED
 EXAMPLE_HASH = "0x5c504ed432cb51138bcf09aa5e8a410dd4a1e204ef84bfed1be16dfba1b22060"
 Hash = Annotated[str, typer.Argument(metavar="HASH", help="Hash of the transaction.")]
 
-# Keys of --json, with their values where they do not apply.
+# Keys of `fields` that stay None unless they apply. `amount` and `fee` are wei as decimal text, `contract` is a newly
+# created one, and `reason` says why the transaction waits, has failed or was removed.
 _EMPTY = dict.fromkeys(("status", "reason", "block", "blockHash", "final", "from", "to", "contract", "amount", "fee"))
 _BY_HASH = "eth_getTransactionByHash"
-_EXIT_CODES = {"pending": WAITS, "failed": VERDICT_FAILED, "removed": REFUSED}
+_EXIT_CODES = {"pending": WAITS, "failed": VERDICT_FAILED, "removed": REFUSED}  # by status
 
 
 @examples(f"raclette chain tx {EXAMPLE_HASH}", f"raclette chain tx {EXAMPLE_HASH} --json")
@@ -58,11 +62,12 @@ def tx(transaction: Hash, rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: b
     tx_hash = read_hash(transaction)
 
     async def work(client: RpcClient) -> tuple[dict[str, Any], dict[str, str]]:
+        # Missing fields and undecodable bytes are reported as a false answer of the node.
         with refusing_malformed("the request for a transaction", DecodeError, Refused):
             fields = await _look_up(client, tx_hash)
         return fields, {} if json else await _names(client, Wallet(wallet), fields)
 
-    fields, names = at_node(rpc, work)
+    fields, names = at_node(rpc, work)  # connects, and runs `work` to its end
     if json:
         print_json(fields)
     if fields["status"] == "unknown":
@@ -92,13 +97,15 @@ async def _look_up(client: RpcClient, tx_hash: str) -> dict[str, Any]:
     tx_json = await client.call(_BY_HASH, tx_hash)
     fields = {"hash": tx_hash, **_EMPTY, "outputs": None, "depth": None, "removedFrom": None}
     receipt = None if tx_json is None else await client.call("eth_getTransactionReceipt", tx_hash)
+    # If a fork has dropped its block, the node may have a record with the `transaction`, that `block`, and whether it
+    # is `pending` again.
     removal = await removal_of(client, tx_hash) if receipt is None else None
     if removal is not None:
         tx_json = removal["transaction"]
     if tx_json is None:
         # `first` is the oldest block of a node that has pruned its history.
         return fields | {"status": "unknown"} | ({"first": first} if (first := first_in(node_status)) else {})
-    fields |= {"status": "pending", "final": False, "from": _address(tx_json["from"])}
+    fields |= {"status": "pending", "final": False, "from": _address(tx_json["from"])}  # refined below
     # None stands for a custom ledger, whose module may not be on this machine.
     capabilities = capabilities_in(node_status) if node_status["ledger"] in BUILT_IN else None
     if "input" not in tx_json:  # the ledger's own format instead of Ethereum's
@@ -122,11 +129,12 @@ async def _look_up(client: RpcClient, tx_hash: str) -> dict[str, Any]:
     if receipt["status"] == "0x1":
         return fields | {"status": "final" if is_final else "included"}
     has_traces = capabilities is not None and CONTRACTS in capabilities
-    reason = await _traced_reason(client, tx_hash) if has_traces else UNRECORDED
+    reason = await _traced_reason(client, tx_hash) if has_traces else UNRECORDED  # a fixed text
     return fields | {"status": "failed", "contract": None, "reason": reason}
 
 
 def _address(text: str | None) -> str | None:
+    """Return a hex address in checksum spelling; None for an absent one, which is null or "0x"."""
     return None if text in (None, "0x") else checksum_address(bytes.fromhex(str(text)[2:]))
 
 
@@ -135,9 +143,9 @@ def _ethereum_fields(tx_json: Mapping[str, Any], receipt: Mapping[str, Any] | No
     fields = {"to": _address(tx_json["to"]), "amount": str(int(tx_json["value"], 16))}
     if receipt is None:
         return fields
-    paid = (("gasUsed", "effectiveGasPrice"), ("blobGasUsed", "blobGasPrice"))
-    fee = sum(int(receipt[gas], 16) * int(receipt[price], 16) for gas, price in paid if gas in receipt)
-    if fee < 0:
+    gas_and_price = (("gasUsed", "effectiveGasPrice"), ("blobGasUsed", "blobGasPrice"))
+    fee = sum(int(receipt[gas], 16) * int(receipt[price], 16) for gas, price in gas_and_price if gas in receipt)
+    if fee < 0:  # `int` accepts "-0x1"; `tx` reports this error as a false answer
         raise ValueError("negative fee")
     return fields | {"fee": str(fee), "contract": _address(receipt["contractAddress"])}
 
@@ -169,12 +177,12 @@ def utxo_fields(raw: bytes, chain_id: int) -> dict[str, Any]:
     from raclette.ledgers.coins.script import owner_of
     from raclette.ledgers.coins.transaction import decode_spend
 
-    spend = decode_spend(raw, chain_id, names=True)
+    spend = decode_spend(raw, chain_id, names=True)  # also accept a transaction that requests a name
     outputs = [(owner_of(output.lock), output.amount) for output in spend.outputs if output.amount]
     payees = {owner for owner, _ in outputs} - {spend.owner}
     return {
         "from": checksum_address(spend.owner),
-        "to": checksum_address(min(payees)) if len(payees) == 1 else None,
+        "to": checksum_address(min(payees)) if len(payees) == 1 else None,  # the sole payee
         "amount": str(sum(amount for owner, amount in outputs if owner in payees)),
         "fee": str(spend.fee),
         "outputs": [{"to": checksum_address(owner), "amount": str(amount)} for owner, amount in outputs],
@@ -182,6 +190,7 @@ def utxo_fields(raw: bytes, chain_id: int) -> dict[str, Any]:
 
 
 async def _traced_reason(client: RpcClient, tx_hash: str) -> str:
+    """Have the node trace a failed EVM transaction, and return its error: a receipt does not include that."""
     try:
         call = await client.call("debug_traceTransaction", tx_hash, {"tracer": "callTracer"})
     except RpcError as error:
@@ -190,7 +199,7 @@ async def _traced_reason(client: RpcClient, tx_hash: str) -> str:
 
 
 async def _names(client: RpcClient, wallet: Wallet, fields: Mapping[str, Any]) -> dict[str, str]:
-    """Return the parties' names: each is shown beside its address."""
+    """Return names by address: all of the wallet's and, if there is an amount, the node's for the parties."""
     names = {checksum_address(account.address): account.name for account in wallet.accounts()}
     lookup = names_at(client, wallet)
     with suppress(RpcError):
@@ -201,6 +210,8 @@ async def _names(client: RpcClient, wallet: Wallet, fields: Mapping[str, Any]) -
 
 
 def _display_fields(fields: Mapping[str, Any], names: Mapping[str, str], currency: Currency | None) -> dict[str, Any]:
+    """Return the rows of the text output by label, without those that do not apply."""
+
     def party(address: str | None) -> str | None:
         return f"{address} ({names[address]})" if address and address in names else address
 

@@ -1,8 +1,13 @@
 """Command `raclette lab bench join`: sizes of long chains, and the times to join, start, check and restore.
 
-Two chains are built. The first has many accounts, and a new node joins it by downloading a snapshot of the state. The
-second, the *old chain*, imitates a mostly idle network that has run for a long time. A new node fetches all its blocks,
-and the figures are extrapolated to a year.
+How long does a new operator wait for a usable node? Two chains are written directly to disk, without running consensus,
+and then served to real node processes:
+
+- `_measure`: a chain with many accounts, which a new node joins by downloading a snapshot of the state.
+- `_measure_old`: the *old chain*, which imitates a mostly idle network. A new node fetches all its blocks, and the
+  figures are extrapolated to a year.
+
+A `chain_folder` holds genesis.json and data/, and survives with --folder. Everything in `scratch` is deleted.
 """
 
 import asyncio
@@ -30,6 +35,7 @@ from raclette.system.usage import cpu_seconds_of_children
 if TYPE_CHECKING:
     from raclette.deploy.local_network import LocalNode
 
+# Goals in seconds. They are only printed beside the figures: missing one is no failure.
 JOIN_CPU_S_TARGET, START_S_TARGET = 60, 2
 # Timed starts of a node. One more start precedes them and is not counted, since it may compile machine code.
 STARTS = 3
@@ -38,6 +44,7 @@ OLD_ACCOUNTS, OLD_BLOCKS_PER_TRANSFER = 100, 100
 YEAR_MS = 365 * 86_400_000
 # How often a syncing node is polled, and how long it may get no new block before the benchmark fails.
 POLL_INTERVAL_S, STALL_TIMEOUT_S = 0.2, 120
+# Labels of the result's keys in the text output.
 _NAMES = {
     "database_mb": "database with all blocks (MB)",
     "joined_database_mb": "database after the join (MB)",
@@ -63,6 +70,7 @@ _NAMES = {
 @examples("raclette lab bench join", "raclette lab bench join --blocks 200000 --folder long-chain --json")
 @one_line_errors
 def join(
+    # A node joins an unpruned chain by snapshot only if it is longer than the 2,048 ancestors that a snapshot includes.
     blocks: Annotated[int, typer.Option(min=2049, help="Blocks of the chain, each with one transfer.")] = 20_000,
     accounts: Annotated[int, typer.Option(min=1, help="Accounts, all funded by genesis.")] = 100_000,
     folder: Annotated[
@@ -96,7 +104,7 @@ def _build(folder: Path, blocks: int, accounts: int, ledger: str = "bank", every
     from raclette.cli.benchmarks.signed_chain import SignedChain, write_genesis
     from raclette.primitives.gc_tuning import collect_seldom
 
-    enable_compiled_functions()
+    enable_compiled_functions()  # this and rarer garbage collection speed up the building
     collect_seldom()
     folder.mkdir(parents=True, exist_ok=True)
     if not (folder / "genesis.json").exists():
@@ -108,7 +116,7 @@ def _build(folder: Path, blocks: int, accounts: int, ledger: str = "bank", every
         bar = progress.add_task("building blocks", total=blocks)
         while (done := built.chain.head.number) < blocks:
             progress.update(bar, completed=done)
-            built.extend(min(100, blocks - done))
+            built.extend(min(100, blocks - done))  # 100 blocks for each update of the bar
 
 
 async def _measure(chain_folder: Path, scratch: Path, blocks: int) -> dict[str, Any]:
@@ -116,14 +124,15 @@ async def _measure(chain_folder: Path, scratch: Path, blocks: int) -> dict[str, 
     from raclette.deploy.local_network import ProcessFailed
     from raclette.deploy.ports import free_port
 
-    port, joined, file = free_port(), scratch / "joined", scratch / "chain.snapshot"
+    port, joined, snapshot_file = free_port(), scratch / "joined", scratch / "chain.snapshot"
     server_settings = {
         "genesis": str(chain_folder / "genesis.json"),
         "data_dir": str(chain_folder / "data"),
-        "active": False,
-        "index": False,
+        "active": False,  # propose no blocks, so that the chain keeps its length
+        "index": False,  # build no index of transactions in the background
     }
-    snapshot_output, _, _ = _run_raclette(scratch, "db", "snapshot", str(chain_folder / "data"), str(file))
+    # This file only gives the size of a snapshot; the joining node gets its own from the server.
+    snapshot_output, _, _ = _run_raclette(scratch, "db", "snapshot", str(chain_folder / "data"), str(snapshot_file))
     database_mb = _megabytes(chain_folder / "data" / "db")
     async with _running(scratch / "server", {"node": server_settings}, port):
         join_output, seconds, cpu = _run_raclette(
@@ -158,6 +167,7 @@ def _measure_old(chain_folder: Path, scratch: Path, blocks: int) -> dict[str, An
     _, seconds["check"], _ = _run_raclette(scratch, "db", "check", str(fetched))
     _run_raclette(scratch, "db", "backup", str(fetched), backup)
     _, seconds["restore"], _ = _run_raclette(scratch, "db", "restore", backup, str(scratch / "restored"))
+    # `years` is the time in which an idle network, with a block every IDLE_INTERVAL_MS, would make this chain.
     size_mb, years = _megabytes(fetched / "db"), blocks * IDLE_INTERVAL_MS / YEAR_MS
     return {
         "old_blocks": blocks,
@@ -169,7 +179,7 @@ def _measure_old(chain_folder: Path, scratch: Path, blocks: int) -> dict[str, An
 
 
 async def _fetch(chain_folder: Path, folder: Path, blocks: int) -> float:
-    """Return the seconds from the start of a new node in `folder` until it has all blocks."""
+    """Return the seconds that a new node in `folder` needs for all blocks, counted from when its RPC answers."""
     from raclette.deploy.local_network import ProcessFailed
     from raclette.deploy.ports import free_port
 
@@ -208,13 +218,16 @@ def _run_raclette(scratch: Path, *arguments: str) -> tuple[Any, float, float]:
 
 @asynccontextmanager
 async def _running(folder: Path, sections: dict[str, Any], port: int = 0) -> AsyncIterator["LocalNode"]:
-    """Run a node with these settings, on free ports."""
+    """Run a node process, and yield it once its RPC answers.
+
+    Overwrites the folder's node.toml with the tables `sections`. `port` is for peers; 0 picks a free one.
+    """
     from raclette.deploy.local_network import LocalNode, write_toml
 
     folder.mkdir(exist_ok=True)
     # The key of zeros is a placeholder that never reaches the process.
     node = LocalNode(folder.name, folder, bytes(32), "127.0.0.1")
-    node.forks = False  # an operator's start includes the imports
+    node.forks = False  # use a new interpreter, not os.fork: an operator's start includes the imports
     network = sections.get("network", {}) | {"listen": f"127.0.0.1:{port}"}
     write_toml(folder / "node.toml", sections | {"network": network, "rpc": {"listen": f"127.0.0.1:{node.rpc_port}"}})
     try:
@@ -226,7 +239,7 @@ async def _running(folder: Path, sections: dict[str, Any], port: int = 0) -> Asy
 
 
 async def _start_times(folder: Path) -> tuple[float, float | None]:
-    """Return the seconds and the CPU seconds until the folder's node answers."""
+    """Start and stop the folder's node; return the seconds and CPU seconds (None if unknown) until it answered."""
     from raclette.store.text_files import read_toml
 
     began = time.perf_counter()

@@ -1,6 +1,13 @@
 """Output of `raclette dev`: the funded accounts, then a line for each block and transaction.
 
 `raclette dev` is a local chain for contract development. If it forks a remote chain, that chain is its `origin`.
+
+`Screen` prints JSON at once. Text names the called functions, whose ABIs must be searched on disk, so it is delayed:
+`block` buffers, `_print_soon` searches in a thread, and `catch_up` prints. Other output first calls `catch_up`, to keep
+the order. Untrusted text goes through `readable`, which escapes control characters.
+
+A `Mined` is a new block (`executed`) with, for each transaction, its result and its console.log lines (`said`, which
+may be empty altogether). A transaction's `detail` has its Ethereum fields; `to` is None if it creates a contract.
 """
 
 import asyncio
@@ -36,7 +43,7 @@ PRINT_S = 0.05
 # Characters shown of a function's name.
 FUNCTION_NAME_MAX = 28
 _NUMBER_STYLE, _LOG_STYLE, _ERROR_STYLE = Style.parse("bold"), Style.parse("cyan"), Style.parse("red")
-_INDENT = " " * 15
+_INDENT = " " * 15  # for the lines below a transaction
 
 
 class Screen:
@@ -45,7 +52,7 @@ class Screen:
     def __init__(self, json: bool = False, quiet: bool = False, functions: FunctionNames | None = None) -> None:
         self._json, self._quiet = json, quiet
         self._functions = functions or FunctionNames()
-        # Returns the contract code at an address, on the head's state.
+        # Returns the contract code at an address, on the head's state. The command replaces this placeholder.
         self.code_at: Callable[[bytes], bytes] = lambda address: b""
         # Blocks to print, with the code of the contract that each transaction calls.
         self._buffered: list[tuple[Mined, list[bytes]]] = []
@@ -70,9 +77,11 @@ class Screen:
         if self._json:
             print_json(block_event(mined))
             return
-        if not self._buffered:
+        if not self._buffered:  # the first block schedules the printing of all that follow it meanwhile
             asyncio.get_running_loop().call_later(PRINT_S, self._print_soon)
         details = [transaction.detail for transaction in mined.executed.transactions]
+        # Read the code now: the state may change before printing. Only call data or an error needs an ABI; b"" means
+        # that none is searched.
         codes = [
             self.code_at(detail.to) if detail.to and (detail.data or result.error) else b""
             for detail, result in zip(details, mined.results, strict=True)
@@ -80,9 +89,10 @@ class Screen:
         self._buffered.append((mined, codes))
 
     def _print_soon(self) -> None:
-        """Search the contracts' artifacts in a thread, so that RPC goes on meanwhile; then print."""
+        """Search the compiler's output for ABIs in a thread, so that RPC goes on meanwhile; then print."""
         contracts = {code for _, codes in self._buffered for code in codes}
         search = asyncio.get_running_loop().run_in_executor(None, self._functions.of, contracts)
+        # The search only warms the index that `catch_up` asks again.
         search.add_done_callback(lambda _: self.catch_up())
 
     def catch_up(self) -> None:
@@ -161,6 +171,7 @@ def print_banner(chain: DevChain, url: str, block_time: float | None) -> None:
 
 
 def _about_origin(origin: Origin) -> list[str]:
+    """Return the banner's lines on the forked chain. Without a remote `node`, only cached state is available."""
     node = "what is already here" if origin.node is None else origin.node.name
     return [
         f"It continues {origin.fork_block.description}, from {node}.",
@@ -169,7 +180,7 @@ def _about_origin(origin: Origin) -> list[str]:
 
 
 def is_loopback_url(url: str) -> bool:
-    """Return whether the URL's host is a loopback address."""
+    """Return whether the URL's host is loopback. Raises ValueError unless it is localhost or an IP address."""
     name = urlsplit(url).hostname or ""
     return name == "localhost" or ip_address(name).is_loopback
 
@@ -207,13 +218,13 @@ def block_segments(mined: Mined, interfaces: Sequence[Interface | None] = ()) ->
     header = mined.executed.header
     count = len(mined.executed.transactions)
     what = f"{count} transaction{'' if count == 1 else 's'}, {header.gas_used:,} gas" if count else "empty"
-    clock = format_time(header.timestamp, WITHOUT_ZONE, zone=None)
+    clock = format_time(header.timestamp, WITHOUT_ZONE, zone=None)  # local time
     yield Segment(f"block {header.number}", _NUMBER_STYLE)
     yield Segment(f"  {clock}  {what}\n")
     console_logs = mined.said or [()] * count
     rows = zip(mined.executed.transactions, mined.results, console_logs, interfaces or [None] * count, strict=True)
     for transaction, result, lines, interface in rows:
-        call = interface.asked(transaction.detail.data) if interface else None
+        call = interface.asked(transaction.detail.data) if interface else None  # decodes the call data
         function = call.entry.name if call else ""
         yield Segment(f"  {hex_data(transaction.hash[:4])}…  {describe_transaction(transaction, result, function)}\n")
         for text in lines:
@@ -240,7 +251,8 @@ def why_failed(result: Result, interface: Interface | None = None) -> str | None
     if result.error is None:
         return None
     message = str(failure_of(result))
-    # The message has a colon only if the revert data holds a standard reason.
+    # `failure_of` appends a standard revert reason after a colon. Other revert data (`output`) is taken for a Solidity
+    # custom error, whose first four bytes, the selector, identify it in the ABI.
     is_custom_error = result.error == "revert" and ":" not in message and result.output
     if not is_custom_error:
         return message

@@ -2,6 +2,11 @@
 
 The tracker is the server at which nodes find peers. `live.process` builds both; this module loads the settings and adds
 a node's servers for clients: JSON-RPC, the block explorer and the wallet page.
+
+A node starts in two steps. `prepare_node` builds everything without listening, and yields a function `start`.
+`run_node` calls that function; `--check` does not, and so finds a start's errors without running the node.
+
+In a `NodeProcess`, `node` is the chain and consensus logic, and `host` runs it with real sockets and timers.
 """
 
 import json
@@ -86,7 +91,7 @@ def node(
     from raclette.system.loop import run_loop
 
     settings = load_config(NodeConfigFile, config)
-    if trust:
+    if trust:  # the option overrides the setting `node.trust`
         node_section = settings.node.model_copy(update={"trust": str(TrustedBlock.parse(trust))})
         settings = settings.model_copy(update={"node": node_section})
     if id_:
@@ -111,6 +116,7 @@ def node(
 
 
 def _print_check(settings: "NodeConfigFile") -> None:
+    """Prepare the node in a dry run, and print the report. Raises what a real start would."""
     from raclette.compiler.machine_code import disable_compiled_code
     from raclette.live.preflight import check_settings
 
@@ -154,7 +160,8 @@ async def run_node(
 ) -> None:
     """Run a node with its RPC until SIGINT, SIGTERM or the end of standard input. Re-raises the node's failure.
 
-    `beside` runs as a task meanwhile. The process exits at once if its database is deleted or exchanged.
+    `beside`, such as a progress display, runs as a task with read access to the node, and is cancelled at the end.
+    The process exits at once if its database folder is deleted or replaced.
     """
     import asyncio
 
@@ -172,8 +179,8 @@ async def run_node(
         if beside is not None:
             cleanup.callback(asyncio.create_task(beside(process.node.view)).cancel)
         call_on_shutdown(process.host.end, with_input=end_with_input)
-        report_ready()
-        await process.host.wait()
+        report_ready()  # to systemd, if that has started the process
+        await process.host.wait()  # until `host.end` is called or the node fails
     if process.host.failure is not None:
         raise process.host.failure
 
@@ -182,13 +189,15 @@ async def run_node(
 async def prepare_node(settings: "NodeConfigFile", disk: "Disk") -> AsyncIterator["PreparedProcess"]:
     """Build a node with its RPC and wallet-page servers, and yield it with a function that starts them all.
 
-    Both a real start and `--check` use this. Raises the same errors as `prepare_process`.
+    `disk` is the real `DISK` or, for `--check`, one that saves nothing. Leaving the context stops the servers, then the
+    node. Raises the same errors as `prepare_process`.
     """
     from raclette.live.addresses import host_and_port
     from raclette.live.process import PreparedProcess, prepare_process
 
+    # `serves_clients` adds these servers' ports to the test of whether the node's ports are free.
     async with prepare_process(settings, disk, serves_clients=True) as prepared, AsyncExitStack() as cleanup:
-        pages = []
+        pages = []  # a server for each address in `wallet_page.listen`
         if settings.wallet_page.listen:
             from raclette.webapp.server import wallet_page_servers
 
@@ -200,7 +209,7 @@ async def prepare_node(settings: "NodeConfigFile", disk: "Disk") -> AsyncIterato
             cleanup.push_async_callback(server.stop)
 
         async def start() -> None:
-            await prepared.start()
+            await prepared.start()  # the node first; each server's `start` then returns its bound host and port
             if urls := [f"http://{host_and_port(*await page.start())}" for page in pages]:
                 _announce(f"wallet page on {' and '.join(urls)}", settings)
             if server is not None:
@@ -212,7 +221,7 @@ async def prepare_node(settings: "NodeConfigFile", disk: "Disk") -> AsyncIterato
 
 
 def _rpc_server(process: "NodeProcess") -> "RpcServer":
-    """Create the server of JSON-RPC and explorer. A validator that has neither loads none of their code."""
+    """Create the server of JSON-RPC and explorer. The imports are local, so a node without RPC skips them."""
     from raclette.explorer import Explorer
     from raclette.primitives.keys import parse_address
     from raclette.rpc.http.server import RpcServer
@@ -220,7 +229,7 @@ def _rpc_server(process: "NodeProcess") -> "RpcServer":
 
     section, explorer = process.config.rpc, None
     if _has_explorer(section):
-        name_address_pairs = (one.rpartition("=") for one in section.names)
+        name_address_pairs = (one.rpartition("=") for one in section.names)  # each is like "alice=0x…"
         names = {parse_address(address): name for name, _, address in name_address_pairs}
         # The explorer saves uploaded contracts in `keep_in`.
         explorer = Explorer(_EXPLORER_PATH, keep_in=process.config.node.data_dir / "contracts", names=names)
@@ -239,13 +248,14 @@ def _announce(line: str, settings: "NodeConfigFile | TrackerConfigFile") -> None
 
 
 def _rpc_config(section: "RpcSection") -> "RpcConfig":
+    """Convert the settings' table [rpc] to the configuration of an HTTP server."""
     from raclette.live.addresses import parse_host_port
     from raclette.rpc.config import RpcConfig
     from raclette.rpc.limit_keys import limits_of
     from raclette.store.shared_folder import served_folder
 
     host, port = parse_host_port(section.listen)
-    files = served_folder() if section.files and "read" in section.methods else None
+    files = served_folder() if section.files and "read" in section.methods else None  # shared files, served by HTTP
     return RpcConfig(
         host=host,
         port=port,
@@ -272,7 +282,7 @@ def tracker(config: ConfigPath = None, end_with_input: EndWithInput = False) -> 
 
     settings = load_config(TrackerConfigFile, config)
     _check_genesis(settings.tracker.genesis, config, "tracker.toml")
-    set_up_logs(settings.log.level, settings.log.format, for_person=True)
+    set_up_logs(settings.log.level, settings.log.format, for_person=True)  # on a terminal, log sentences
     settings = fit_to_file_limit(settings, raise_limit())
 
     def announce() -> None:

@@ -4,7 +4,17 @@ A *recovery* moves the balance and name of a community's member from a lost key 
 it (`recover`). While it is *open*, the old key can `refuse` it and an administrator can `cancel` it. Once the waiting
 time is over (`due`), the new key can `claim` the account, which *retires* the old address.
 
-A `member` is the result of the ledger's query of that name. Its "recovery" is the one from or to the account, or None.
+Any other transaction of the old key also ends the recovery. The ledger enforces these rules; the checks here only give
+clear errors before anything is sent. `@signs` makes a command wait until its node has caught up.
+
+A `member` is the ledger's JSON record of any address:
+
+- "status" is "new" if the address is unused. "successor" is None, or the address that has replaced a retired one.
+- "recovery" is the open recovery away from a used address, or the last one towards an unused address, or None. It has
+  "open" and the address "old"; only an open one also has the address "new" and "due" (Unix seconds).
+
+`sender` is the option --from. `sending` records each transaction in the wallet, so that repeating an interrupted
+command does not send twice. Its `again` and `payment_id` stand for --again and --id, which these commands lack.
 """
 
 import math
@@ -72,14 +82,15 @@ def recover(
 
     async def work(client: RpcClient) -> dict[str, Any]:
         async def submit(keep: StepRecorder) -> Sent:
-            not_before = math.ceil(time.time()) + seconds  # a block with an old time cannot shorten the wait
+            # The ledger counts the wait from the block's time. This bound keeps a backdated block from shortening it.
+            not_before = math.ceil(time.time()) + seconds
             return await submit_action(client, key, Recover(lost, successor, not_before), keep)
 
-        # The tuple identifies this command and `keep` records its transaction, so a repeated run does not send twice.
+        # `(lost, successor)` lets a repeated run find the transaction that `keep` has recorded in the wallet.
         result = await sending.send(client, key, (lost, successor), submit)
-        if not result.get("succeeded"):
+        if not result.get("succeeded"):  # False if it has failed; absent if it is in no block yet
             return await with_failure_reason(client, result)
-        recovery = (await read_member(client, lost))["recovery"]
+        recovery = (await read_member(client, lost))["recovery"]  # only the ledger knows the exact `due`
         if recovery is None or recovery.get("new") != checksum_address(successor):
             message = f"the recovery was proposed in block {result['block']}, and has ended or was replaced since"
             raise Refused("no-recovery", f"{message}; see `raclette treasury members {member['address']}`")
@@ -106,6 +117,7 @@ def _address_of(wallet: Wallet, text: str) -> bytes:
 
 
 def _cautions(member: dict[str, Any]) -> list[str]:
+    """Return the preview's warnings about side effects and obstacles of recovering this member."""
     lines = []
     if member["recovery"] and member["recovery"]["open"]:
         lines.append(f"It replaces the recovery to {member['recovery']['new']}, and restarts the waiting time.")
@@ -146,7 +158,7 @@ def cancel(
 ) -> None:
     """Stop the recovery of any account, as an administrator."""
     _, member = _look_up(rpc, Wallet(wallet), old)
-    action = Cancel(parse_address(member["address"]))
+    action = Cancel(parse_address(member["address"]))  # unlike `Refuse`, which applies to its signer
     sending = Sender("treasury cancel", wallet, wait, again=False, payment_id=None)
     _stop_recovery(sending, rpc, sender, member, action, json)
 
@@ -222,7 +234,7 @@ def _look_up(rpc: str, wallet: Wallet, who: str) -> tuple[Treasury, dict[str, An
 
 
 def _require_open_recovery(member: dict[str, Any]) -> dict[str, Any]:
-    """Return the recovery from or to an account. Raises Refused."""
+    """Return the member's recovery. Raises Refused unless it is open."""
     if not (member["recovery"] and member["recovery"]["open"]):
         why = "it was refused, cancelled or replaced, or the old key has acted"
         why = why if member["recovery"] else "none was proposed, or it has ended"

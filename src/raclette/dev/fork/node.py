@@ -1,6 +1,13 @@
 """JSON-RPC client for the remote node of `raclette dev --fork`, with batching, back-off and validation of responses.
 
-Its URL may contain a key or password, so messages show only scheme, host and port.
+The development chain fetches state on demand, often from a public provider with unknown limits on rate and batch size.
+The client adapts to them in three layers: `ask_all` batches and retries, `_exchange` interprets one HTTP response, and
+`_post` handles connections and timeouts.
+
+The *answer* to a call is its JSON result or an `ErrorResponse`, which is returned so that the other calls of a batch
+still count. Callers then validate it, as in `client.quantity(await client.ask("eth_chainId"))`.
+
+The URL may contain a key or password, so messages show only `name`: scheme, host and port.
 """
 
 import asyncio
@@ -23,14 +30,14 @@ from raclette.rpc.errors import EXECUTION_REVERTED
 if TYPE_CHECKING:  # only forked chains need httpx
     import httpx
 
-Call: TypeAlias = tuple[str, Sequence[Any]]
+Call: TypeAlias = tuple[str, Sequence[Any]]  # method and parameters
 
 # Seconds: connect timeout, response timeout, and delay until the user is told that the node is slow.
 CONNECT_S, ANSWER_S, SLOW_S = 10.0, 45.0, 5.0
 # Attempts at a busy node, with exponential back-off from PAUSE_S. A requested pause above PAUSE_MAX_S is an error.
 TRIES_MAX = 6
 PAUSE_S, PAUSE_MAX_S = 0.5, 60.0
-# Calls per batch: about as many as public nodes accept. The client lowers its limit when a batch is rejected.
+# Calls per batch at first: about as many as public nodes accept. Each rejected batch lowers the limit for good.
 CALLS_MAX = 100
 ANSWER_BYTES_MAX = 64 * MEBIBYTE
 # Characters of a remote message that are shown.
@@ -44,6 +51,7 @@ _STATE_PRUNED = re.compile(
     "header not found|no longer kept|distance to target",
     re.IGNORECASE,
 )
+# A node is *busy* if a later retry may succeed. Providers say so by HTTP status, error code or mere wording.
 _BUSY_HTTP_STATUSES = (429, 502, 503, 504)
 _BUSY_RPC_CODES = (-32005, 429)
 _BUSY_WORDS = ("rate limit", "too many requests", "request limit", "throttl", "per second")
@@ -52,11 +60,11 @@ _QUERY_TOO_LARGE = re.compile("result|range|response|time ?out|timed out|longer 
 
 
 class ForkError(Refused):
-    """A failure of the forked node. The message is one line for the user."""
+    """A failure of the remote node. The arguments are a reason code and a one-line message for the user."""
 
 
 class ErrorResponse(NamedTuple):
-    """An error response of the remote node, unchanged."""
+    """A JSON-RPC error of the remote node. `code` is 0 if it gave no integer; `message` is not sanitised."""
 
     code: int
     message: str
@@ -64,12 +72,12 @@ class ErrorResponse(NamedTuple):
 
     @property
     def is_revert(self) -> bool:
-        """Whether it is a revert, whose reason may contain any text."""
+        """Whether a contract has reverted. The contract words the reason, so that says nothing about the node."""
         return self.code == EXECUTION_REVERTED or "revert" in self.message.lower()
 
     @property
     def is_state_pruned(self) -> bool:
-        """Whether it reports pruned state. Reverts do not count."""
+        """Whether the message reports pruned state, and the code is not that of a revert."""
         return self.code != EXECUTION_REVERTED and _STATE_PRUNED.search(self.message) is not None
 
 
@@ -131,7 +139,7 @@ class ForkClient:
         raise ForkError("fork-refused", f"{self.name} refused the request: {sanitise(answer.message)}")
 
     def field(self, answer: Any, name: str) -> Any:
-        """Return a field of a block object, or None. Raises ForkError."""
+        """Return a field of a block; None if the result lacks it. Raises ForkError for an error or a null block."""
         block = self.unwrap(answer)
         if block is None:
             raise ForkError("fork-no-block", f"{self.name} has no such block")
@@ -167,12 +175,12 @@ class ForkClient:
         The calls go out in batches. A rejected batch is retried at a quarter of its size, and rate-limited calls are
         retried after a pause. Only attempts without any progress count towards `TRIES_MAX`.
         """
-        results: dict[int, Any] = {}
-        tries = 0
+        results: dict[int, Any] = {}  # by index in `calls`
+        tries = 0  # consecutive requests that completed no call
         while len(results) < len(calls):
             batch = [index for index in range(len(calls)) if index not in results][: self._batch_size]
             reply = await self._exchange([calls[index] for index in batch])
-            if reply.answers is None:
+            if reply.answers is None:  # never for a single call, so the shrinking ends
                 self._batch_size = max(1, len(batch) // 4)
                 continue
             answers = dict(zip(batch, reply.answers, strict=False))  # empty if the node is busy
@@ -184,6 +192,7 @@ class ForkClient:
         return [results[index] for index in range(len(calls))]
 
     async def _pause(self, retry_after_s: float | None, tries: int) -> None:
+        """Sleep before a retry. Raises ForkError after too many `tries`, or if the pause would be too long."""
         # Wait at least for our own back-off: some nodes ask for an immediate retry, but are then still busy.
         pause_s = max(retry_after_s or 0, PAUSE_S * 2 ** max(0, tries - 1))
         if tries >= TRIES_MAX:
@@ -212,7 +221,7 @@ class ForkClient:
         except orjson.JSONDecodeError:
             answer = None
         is_single_response = isinstance(answer, dict) and answer.keys() & {"result", "error"}
-        if is_single_response and _is_busy(_result(answer)):
+        if is_single_response and _is_busy(_result(answer)):  # one error may stand for a whole batch
             return _Reply((), _retry_after_s(headers))
         if is_batch:
             return _Reply(_in_order(answer, len(calls)), _retry_after_s(headers))
@@ -223,20 +232,22 @@ class ForkClient:
         return _Reply([_result(answer)])
 
     async def _post(self, content: bytes) -> tuple[int, Mapping[str, str], bytes]:
+        """Return HTTP status, headers and body. Raises ForkError, or ConfigError for an invalid URL."""
         import httpx
 
         if self._http is None:
+            # Plain HTTP needs no certificates, and False spares loading them.
             tls_context = httpx.create_ssl_context() if self.url.startswith("https") else False
             headers = {"content-type": "application/json"}
             timeout = httpx.Timeout(ANSWER_S, connect=CONNECT_S)
             self._http = http_client(self.url, headers=headers, timeout=timeout, verify=tls_context)
         slow_warning = asyncio.get_running_loop().call_later(SLOW_S, self._warn, f"{self.name} is slow: waiting for it")
         try:
-            async with asyncio.timeout(ANSWER_S):
+            async with asyncio.timeout(ANSWER_S):  # limits the total, whereas httpx limits each read
                 try:
                     return await self._send(self._http, content)
                 except (httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError):
-                    # Perhaps it has only closed a connection that had been idle.
+                    # Retry once: the node may only have closed a connection that had been idle.
                     return await self._send(self._http, content)
         except (TimeoutError, httpx.TimeoutException):
             raise ForkError("fork-slow", f"{self.name} does not answer: {ANSWER_S:g} s have passed") from None
@@ -278,7 +289,7 @@ def _retry_after_s(headers: Mapping[str, str]) -> float | None:
 
 
 def _in_order(answers: Any, count: int) -> list[Any] | None:
-    """Return a batch's results in call order; None if the node rejected the batch."""
+    """Return a batch's answers in call order. None, which counts as a rejection, if any call lacks a response."""
     if not isinstance(answers, list):
         return None
     by_id = {answer["id"]: answer for answer in answers if isinstance(answer, dict) and type(answer.get("id")) is int}
@@ -288,6 +299,7 @@ def _in_order(answers: Any, count: int) -> list[Any] | None:
 
 
 def _result(answer: Mapping[str, Any]) -> Any:
+    """Convert a JSON-RPC response object to its result or an `ErrorResponse`."""
     error = answer.get("error")
     if error is None:
         return answer.get("result")

@@ -1,6 +1,13 @@
 """Display texts of films for message kinds, faults and violated properties.
 
-A *film* is the HTML replay of a simulated run. A *checker* tests one property of a run, such as agreement.
+A *film* is the HTML replay of a simulated run: it draws the messages between nodes, and narrates events in sentences.
+Three independent tables translate the simulator's names for it:
+
+- `KINDS`: a message's colour and sentence. Unlisted kinds are drawn as `OTHER`, unless they are in `OMITTED_KINDS`.
+- `EVENT_TEXTS`: faults and other entries of the simulator's log.
+- `PROPERTIES`: the failure of a *checker*, which tests one property of a run, such as agreement.
+
+In the texts, a *term* is the period of one validator set, and a *seat* is a place in that set.
 """
 
 from collections.abc import Mapping
@@ -8,6 +15,7 @@ from typing import NamedTuple
 
 from raclette.primitives.units import MICROSECOND, MILLISECOND, SECOND
 
+# (Length in ns, symbol), largest first: `format_duration` takes the first that fits.
 _TIME_UNITS = ((3600 * SECOND, "h"), (60 * SECOND, "min"), (SECOND, "s"), (MILLISECOND, "ms"), (MICROSECOND, "µs"))
 
 
@@ -26,7 +34,7 @@ def format_duration(time: int) -> str:
 
 
 class Role(NamedTuple):
-    """The purpose of a message kind. `name` appears in the legend; colours match `sim.diagram`."""
+    """A purpose that message kinds share across protocols. `name` is in the legend; colours match `sim.diagram`."""
 
     name: str
     colour: str
@@ -41,17 +49,22 @@ NEW_LEADER = Role("new leader", "#b3541e")
 PROOF = Role("certificate", "#1f8a8a")
 SYNC = Role("block sync", "#9b6fb0")
 OTHER = Role("other message", "#6c757d")
+# Every role must be listed: the page refers to a role by its index here.
 ROLES = (PAYMENT, BLOCK, VOTE, COMMIT_VOTE, LEADER_CHANGE, NEW_LEADER, PROOF, SYNC, OTHER)
 
 
 class Kind(NamedTuple):
-    """A message kind. `tells` completes the sentence "Node 2 …" and may use {block}; empty means not narrated."""
+    """How a message kind is shown.
+
+    `tells` follows the sender's name, with the block's name for {block}: "Node 2 leads, and proposes …". If it is
+    empty, the message is drawn without a sentence. So is a message that a node only relays.
+    """
 
     role: Role
     tells: str = ""
 
 
-# Housekeeping messages, which films omit.
+# Kinds of housekeeping messages, which are not even recorded for a film.
 OMITTED_KINDS = frozenset(
     {"status", "ihave", "graft", "prune", "inquiry", "snail-question", "unproven", "question"}
     | {"standing", "standpoint", "want", "other-term"}
@@ -60,7 +73,7 @@ OMITTED_KINDS = frozenset(
 # The message kinds of all protocols, by their name in the simulator's log.
 KINDS: Mapping[str, Kind] = {
     "transactions": Kind(PAYMENT),
-    "fruit": Kind(PAYMENT),
+    "fruit": Kind(PAYMENT),  # a small proof of work, in the protocol `hybrid`
     "block": Kind(BLOCK),
     "snail-block": Kind(BLOCK, "finds a block of the slow chain, which elects the committee"),
     "pre-prepare": Kind(BLOCK, "leads, and proposes {block}"),
@@ -101,7 +114,8 @@ def kind_of(name: str) -> Kind:
     return KINDS.get(name, Kind(OTHER))
 
 
-# Narrated log entries, each with the text after "Node 2". Empty ones are worded in `narration`.
+# Log entries by name, each with the text that follows "Node 2". A key here makes `recorder` keep such entries, so those
+# for which `narration` builds its own sentence are listed too, with "".
 EVENT_TEXTS: Mapping[str, str] = {
     "crash": "loses power",
     "failed": "stops because it cannot write to its disk",
@@ -121,7 +135,7 @@ EVENT_TEXTS: Mapping[str, str] = {
     "evidence": "",
 }
 
-# Each checker's violation in plain words.
+# Each checker's violation in plain words, by the checker's name. No full stop: the film appends ": " and the details.
 PROPERTIES: Mapping[str, str] = {
     "agreement": "Two honest nodes have decided on different blocks at one height",
     "finality-kept": "A final block was reverted",

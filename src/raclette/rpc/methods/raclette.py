@@ -1,11 +1,17 @@
 """`raclette_*` RPC methods for node status, consensus state, certificates, ledger queries and memos.
 
-The handlers' docstrings are the text of the RPC reference, and so describe the JSON fields. `context.view` reads the
-chain and the consensus engine; the *host* is the process that runs the node. `plain` converts a value to JSON data.
+`register`, at the end, maps each method's name and parameters to the function that handles it. The handlers'
+docstrings are published as the RPC reference. `plain` converts values to JSON data. The main sources are:
 
-`nakamoto`, `ballot`, `senate` and `hybrid` are consensus protocols. A *term* is the period of one validator set, a
-*day* is such a period under `hybrid`, and *seats* are voting weight. A *memo* is an encrypted ("sealed") message in a
-payment's data.
+- `context.view`: the chain, and in `consensus()` the engine's state, whose keys depend on the protocol.
+- `context.backend.host_info()`: connections (`links`) and health of the *host*, the process that runs the node.
+
+The reference uses these words:
+
+- Protocols: `nakamoto` is proof of work; under `ballot`, stakeholders vote among mined blocks; under `senate` and
+  `hybrid`, a committee signs blocks, chosen by stake or by mining (of blocks, or of easier *fruits*) respectively.
+- A *term* is the period of one validator set, called a *day* under `hybrid`. *Seats* are voting weight.
+- A *certificate* holds the votes for a block. A *memo* is an encrypted ("sealed") message in a payment's data.
 """
 
 import asyncio
@@ -35,7 +41,7 @@ from raclette.rpc.render import hex_data, plain
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 from raclette.version import software
 
-# Memos in one answer; the caller continues from `nextBlock`.
+# Memos after which an answer ends with the current block; the caller continues from `nextBlock`.
 MEMOS_MAX = 1_000
 # Maximum arguments of a ledger query. The query `invitations` needs one for each invitation of a batch.
 QUERY_ARGUMENTS_MAX = 200
@@ -88,7 +94,7 @@ def status(context: Context) -> dict[str, Any]:
     horizon, is_halted = context.horizon(host), context.is_halted(host)
     host.pop("horizon", None)  # health fields move from `host` to the answer's top level
     return {
-        "condition": host.pop("condition", LEVEL),
+        "condition": host.pop("condition", LEVEL),  # a host without health checks counts as healthy
         "conditions": host.pop("conditions", []),
         "ready": host.pop("ready", True),
         "version": software(),
@@ -121,10 +127,10 @@ def _timed(work: Callable[[], int]) -> tuple[int, float]:
 
 
 class Supply:
-    """Handler of `raclette_supply`. Balances are summed in a thread, once per requested head."""
+    """Handler of `raclette_supply`. Summing all balances is costly, so it runs in a thread and is cached."""
 
     def __init__(self) -> None:
-        self._lock = asyncio.Lock()
+        self._lock = asyncio.Lock()  # concurrent requests wait for one sum
         # The hash of the head that was summed last, and the answer for it.
         self._cached: tuple[bytes, dict[str, Any]] = (b"", {})
         # Monotonic time until which the cached sum is returned despite newer blocks.
@@ -231,14 +237,14 @@ def block_votes(context: Context, ref: BlockRef) -> dict[str, Any] | None:
     header = find_header(view, ref)
     if header is None or view.canonical(header.number) != header:
         return None
-    protocol = declaration_of(view.consensus()["protocol"])
+    protocol = declaration_of(view.consensus()["protocol"])  # knows how to read this protocol's headers
     names = node_names(view.node_id, context.backend.host_info())
     if committee := Committees(view, protocol, names).of_block(header):
         return as_election(header, committee)
     election = election_of(view, protocol, header, view.beside())  # `beside` lists the side branches' headers
     if election is None:
         return None
-    known = known_nodes(view.consensus(), names)
+    known = known_nodes(view.consensus(), names)  # full ids: a header may hold only a prefix of its miner's
 
     def miner(block: Header | None) -> dict[str, Any] | None:
         node_id = b"" if block is None else proposer_of(view, protocol, block, known)
@@ -260,6 +266,7 @@ def block_votes(context: Context, ref: BlockRef) -> dict[str, Any] | None:
         }
         for candidate in election.candidates
     ]
+    # `weight_of` sums over node ids; the keys of `weights` are all who may vote.
     return {"number": header.number, "totalWeight": election.weight_of(*election.weights), "candidates": candidates}
 
 
@@ -296,17 +303,18 @@ def certificate(context: Context, ref: BlockRef) -> dict[str, Any] | None:
     For a final block that only a descendant's certificate proves, the answer is that descendant's, with the encoded
     `headers` from the block up to it.
     """
-    view, header, header_chain = context.view, find_header(context.view, ref), {}
+    view, header, headers_field = context.view, find_header(context.view, ref), {}
     if header is None:
         return None
-    # A final block without its own certificate is proven by the headers up to its first certified descendant.
+    # Under a protocol with terms, a final block may lack its own certificate. The headers up to its first certified
+    # descendant then prove it, by their parent hashes. Genesis needs no proof.
     needs_descendant = header.number > 0 and not view.certificate(header.hash) and view.terms() is not None
     if needs_descendant and (headers := up_to_certified(view, header)):
-        header, header_chain = headers[-1], {"headers": [hex_data(one.encoded) for one in headers]}
+        header, headers_field = headers[-1], {"headers": [hex_data(one.encoded) for one in headers]}
     if not (data := view.certificate(header.hash)):
         return None
     block = {"blockNumber": hex(header.number), "blockHash": hex_data(header.hash)}
-    return {**block, "certificate": hex_data(data), **header_chain}
+    return {**block, "certificate": hex_data(data), **headers_field}
 
 
 def mempool(context: Context) -> Any:
@@ -331,6 +339,7 @@ async def query(context: Context, path: str, arguments: list[Any], ref: BlockRef
     `balance`, `outputs` and `output`; `poll` has `elections`, `election`, `tally` and `ballot`.
     See `raclette docs ledger-formats#queries`.
     """
+    # Without arguments this query reads all holders of permissions, so `list_permissions` runs it in a thread.
     if path == PERMISSIONS and not arguments and permissions_of(context.view.ledger):
         return await list_permissions(context, require_header(context.view, ref))
     _, state = await context.lookup.require_state(context.view, ref)
@@ -354,7 +363,7 @@ async def memos(context: Context, address: bytes, start: BlockRef, stop: BlockRe
     next_block = first
     end = min(last, first + context.limits.memo_blocks_max - 1)
     for header in on_branch(view, first, end):
-        if len(found) >= MEMOS_MAX:
+        if len(found) >= MEMOS_MAX:  # checked only between blocks, since `nextBlock` cannot point into one
             break
         block = view.block(header.hash)
         if block is not None:
@@ -371,12 +380,12 @@ async def _indexed_memos(context: Context, address: bytes, first: int, last: int
     from raclette.primitives.sealed_memos import is_sealed
 
     found: list[dict[str, Any]] = []
-    scanned, number = 0, first
+    scanned, previous_block = 0, first
     # A `Place` is a block number and a position in that block.
     async for hit in find(context, (SENT, MET), address, Place(first, 0), Place(last + 1, 0), newest=False):
-        if scanned >= MEMOS_MAX and hit.block.number > number:
+        if scanned >= MEMOS_MAX and hit.block.number > previous_block:
             return {"memos": found, "nextBlock": hex(hit.block.number)}
-        scanned, number, detail = scanned + 1, hit.block.number, hit.transaction.detail
+        scanned, previous_block, detail = scanned + 1, hit.block.number, hit.transaction.detail
         is_memo = isinstance(detail, EthereumTransaction) and is_sealed(detail.data)
         if is_memo and address in (hit.transaction.sender, detail.to):
             found.append(_memo_json(hit.block, hit.place.position, hit.transaction, detail))
@@ -389,7 +398,7 @@ async def _memos_in_block(context: Context, block: Block, address: bytes) -> lis
     found = []
     await asyncio.sleep(0)  # yield to other requests
     for index, raw in enumerate(block.transactions):
-        if MEMO_MAGIC not in raw:  # this spares decoding nearly all transactions
+        if MEMO_MAGIC not in raw:  # every memo starts with these bytes; this spares decoding most transactions
             continue
         await asyncio.sleep(0)
         transaction = _decode(context, raw)
@@ -429,22 +438,27 @@ def _read_scalar(value: Any) -> Any:
     return value
 
 
+# The type of an RPC parameter: its name, description, parser and example.
 ARGUMENTS = Kind(
     "array", "Strings, integers, booleans or null.", read_list(_read_scalar, QUERY_ARGUMENTS_MAX), [ADDRESS.example]
 )
 
 
 def register(table: MethodTable) -> None:
-    """Add this file's methods. `Reads.NODE` and `Finds.OWN` tell a forked development chain to answer them locally."""
+    """Add this file's methods. `add(...)` returns a decorator, which is applied to the handler.
+
+    A development chain that forks a remote one answers them all locally: `Reads.NODE` marks a read of the node's own
+    data, `Finds.OWN` a search of its own blocks. `returns` and `example` are for the reference.
+    """
     add = table.add
-    block = Parameter("block", KNOWN_BLOCK, LATEST)
+    block = Parameter("block", KNOWN_BLOCK, LATEST)  # name, type and default
     add("raclette_status", Reads.NODE, returns="object", example={"height": 16, "peers": 3, "…": "…"})(status)
     totals = Supply()
 
     async def supply(context: Context) -> dict[str, Any]:
         return await totals.answer(context)
 
-    supply.__doc__ = Supply.answer.__doc__
+    supply.__doc__ = Supply.answer.__doc__  # for the reference
     add(
         "raclette_supply",
         Finds.OWN,
