@@ -1,6 +1,10 @@
-"""The table of commands: each one's place, function, summary and old spellings.
+"""The table of all `raclette` commands, from which they can be listed and found without importing any of them.
 
-The command line, its help, the console and the reference page all read this table. It imports no command.
+The command line (`cli/app.py`), its help, the interactive console and the reference page all read this table.
+
+Commands form a tree. A *path* is the tuple of words after `raclette`: ("wallet", "new") is a command in the *group*
+("wallet",). To add a command, write its Typer function and put an `Entry` into `SECTIONS`; each group above it needs an
+entry too. `ENTRIES` and `OLD` are derived from `SECTIONS`.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -16,8 +20,9 @@ class Entry(NamedTuple):
     Attributes:
         name: The words after `raclette`.
         summary: One line for lists of commands.
-        function: "module:function" below `raclette.cli`; empty for a group that runs nothing itself.
-        old: An earlier spelling. It keeps working, and no help shows it.
+        function: "module:function" below `raclette.cli`; empty for a group that runs nothing itself. A group with a
+            function, such as `node`, is also a command.
+        old: An earlier `name`, or "". It keeps working, and no help shows it. A group's also covers its commands.
     """
 
     name: str
@@ -43,6 +48,8 @@ ADVICE_BY_WORD = {
     "explorer": "a node serves it, usually at http://127.0.0.1:8545/explorer; `raclette up` prints the address",
     "logs": "`raclette up` writes FOLDER/NODE/log; `journalctl --user -u NAME` shows a service's log",
 }
+# Heading in `raclette --help` -> its entries. In a summary, "(ledger evm)" names the ledger, that is the chain's state
+# machine, that the command needs.
 SECTIONS: Mapping[str, Sequence[Entry]] = {
     "Get started": (
         Entry("demo", "Watch five nodes survive a crash, then simulate the same run", "nodes.demo:demo"),
@@ -215,16 +222,20 @@ SECTIONS: Mapping[str, Sequence[Entry]] = {
     ),
 }
 ENTRIES: Mapping[Words, Entry] = {tuple(one.name.split()): one for section in SECTIONS.values() for one in section}
-# Old spelling -> current path. A path is the tuple of a command's words.
+# Path of an old spelling -> current path.
 OLD: Mapping[Words, Words] = {tuple(entry.old.split()): path for path, entry in ENTRIES.items() if entry.old}
-# Groups that run their `list` when typed alone; the others show their help.
+# Groups that run their `list` when typed alone. Other groups without a function show their help.
 GROUPS_THAT_LIST = frozenset({("lab",), ("scenarios",)})
-# Commands and groups that refuse on Windows. Other commands refuse single options.
+# Commands and whole groups that refuse to run on Windows. `cli/app.py` compares the first two words of a path with
+# these. A command that lacks only some options on Windows checks those itself.
 NOT_ON_WINDOWS = ("node backup", "node publish", "node restore", "db restore", "lab testbed", "lab bench")
 
 
 def find(words: Sequence[str]) -> tuple[Words, list[str]]:
-    """Split `words`, in any spelling, into the path of a command or group and the rest. The root's path is empty."""
+    """Split `words` into the longest known path, in its current spelling, and the remaining arguments.
+
+    ["bench", "trie", "--json"] gives (("lab", "bench", "trie"), ["--json"]). An unknown first word gives the path ().
+    """
     path: Words = ()
     for index, word in enumerate(words):
         longer = OLD.get((*path, word), (*path, word))
@@ -243,7 +254,7 @@ def examples(*lines: str) -> Callable[[F], F]:
     """Return a decorator that gives a command's function the example lines of its help."""
 
     def decorate(function: F) -> F:
-        vars(function)["examples"] = lines
+        vars(function)["examples"] = lines  # a function attribute, which `cli/help_text.py` reads
         return function
 
     return decorate
@@ -251,5 +262,5 @@ def examples(*lines: str) -> Callable[[F], F]:
 
 def takes_numbers(function: F) -> F:
     """Make a command treat `-1` as an argument, not an option, so that it can report its own error."""
-    vars(function)["takes_numbers"] = True
+    vars(function)["takes_numbers"] = True  # `cli/app.py` looks for this attribute
     return function

@@ -3,9 +3,14 @@
 The *owner* is the process that wants nodes, such as `raclette up` or a test run. It uses `Launcher`, which starts a
 fresh interpreter that runs `serve`. The launcher thus has none of the owner's keys, files or threads.
 
-A request carries arguments, environment, working directory, and two descriptors: the log, and a socket to the owner,
-the *channel*. On the channel the child sends its process id, and the launcher later sends the child's exit code. The
-channel is also the child's standard input, so the child sees the end of input and stops when the owner exits.
+Starting one child takes these steps. Messages are JSON, on SOCK_SEQPACKET sockets, so one read is one whole message.
+
+1. `Launcher.fork` sends a request with two descriptors: the child's log, and a new socket to the owner, the *channel*.
+2. `serve` forks. If it cannot, it refuses by closing the channel, and the owner must start an interpreter itself.
+3. The child sends {"pid": ...} on the channel, returns from `serve`, and runs an ordinary `raclette` command.
+4. When the child has exited, the launcher sends {"exit": ...}. The owner is not the parent, so it cannot wait for it.
+
+The channel is also the child's standard input, so the child sees the end of input and stops when the owner exits.
 """
 
 import asyncio
@@ -29,7 +34,7 @@ from raclette.system.interpreters import python_command
 # Exit code of a process that outlived the launcher; asyncio reports the same for a lost exit code.
 UNKNOWN_EXIT = 255
 _PROGRAM = ("-m", "raclette.cli.nodes.launcher")
-# Prefixes of the variables that take effect only when an interpreter starts.
+# Prefixes of environment variables that are read when an interpreter starts. A fork cannot apply a change to them.
 _READ_AT_START = ("PYTHON", "LD_", "LANG", "LC_", "TZ")
 _MESSAGE_BYTES_MAX = 1 << 17
 
@@ -38,9 +43,10 @@ class ForkedProcess:
     """A child of the launcher, with the members of `asyncio.subprocess.Process` that local networks use."""
 
     def __init__(self, channel: socket.socket) -> None:
-        self.pid = 0
-        self.returncode: int | None = None
+        self.pid = 0  # until the child reports its id; for ever if the fork was refused
+        self.returncode: int | None = None  # set at the end; -N if signal N killed the child
         self._channel = channel
+        # `_answered` is set by the first `_read`, and `_ended` together with `returncode`.
         self._answered, self._ended = asyncio.Event(), asyncio.Event()
         asyncio.get_running_loop().add_reader(channel, self._read)
 
@@ -94,7 +100,8 @@ class Launcher:
             self._process = subprocess.Popen(
                 python_command(*program),
                 stdin=theirs.fileno(),
-                # After a failed import, nodes start as new interpreters, and report it in their logs.
+                # No output is needed: if an import kills the launcher, nodes start as new interpreters instead, and
+                # report the same error in their own logs.
                 stdout=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL,
                 env=child_environment(),
@@ -106,12 +113,14 @@ class Launcher:
     ) -> ForkedProcess | None:
         """Start a process that writes to the descriptor `log`. Return None if it needs an interpreter of its own.
 
-        The launcher first imports `modules`, so that all later forks share them.
+        `name` is what `ps` shows, and `arguments` become `sys.argv[1:]`. The launcher first imports `modules`, so that
+        all later forks share them.
         """
         if _start_variables() != self._started_with:
             return None
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
-        with theirs, suppress(OSError):  # without a request the channel just closes, as after a refusal
+        # If the request is too long or cannot be sent, closing `theirs` ends the channel, just as a refusal does.
+        with theirs, suppress(OSError):
             request = json.dumps([modules, name, arguments, child_environment(), str(Path.cwd())]).encode()
             if len(request) <= _MESSAGE_BYTES_MAX:
                 socket.send_fds(self._requests, [request], [theirs.fileno(), log])
@@ -119,7 +128,7 @@ class Launcher:
         return process if await process.started() else None
 
     def close(self) -> None:
-        """End the launcher and wait for it, which adds its children's CPU time to the owner's."""
+        """Kill the launcher, but not its children. Waiting adds its exited children's CPU time to the owner's."""
         self._requests.close()
         self._process.kill()
         self._process.wait()
@@ -146,13 +155,13 @@ def _start_variables() -> dict[str, str]:
 
 def serve() -> None:
     """Fork for each request on standard input, and exit at its end. Returns only in a child, with `sys.argv` set."""
-    channels: dict[int, socket.socket] = {}
+    channels: dict[int, socket.socket] = {}  # by process id, until the child's exit is reported
     # SIGCHLD writes to `wakeup`, so `exits` becomes readable when a child has exited.
     exits, wakeup = socket.socketpair()
     with socket.socket(fileno=os.dup(0)) as requests, exits, wakeup:
         wakeup.setblocking(False)
         signal.set_wakeup_fd(wakeup.fileno())
-        signal.signal(signal.SIGCHLD, lambda number, frame: None)
+        signal.signal(signal.SIGCHLD, lambda number, frame: None)  # only signals with a handler write to `wakeup`
         while True:
             if exits in select.select([requests, exits], [], [])[0]:
                 exits.recv(_MESSAGE_BYTES_MAX)
@@ -162,8 +171,8 @@ def serve() -> None:
             if not request:
                 sys.exit()
             channel, log = socket.socket(fileno=descriptors[0]), descriptors[1]
-            modules, *child_settings = json.loads(request)
-            with importing():
+            modules, *child_settings = json.loads(request)  # the settings are the arguments of `_set_up_child`
+            with importing():  # pauses garbage collection, and calls `gc.freeze` after new imports
                 for module in modules:
                     import_module(module)
             if (pid := _fork_if_safe()) == 0:
@@ -186,7 +195,10 @@ def serve() -> None:
 
 
 def _fork_if_safe() -> int | None:
-    """Fork; return None if that fails or a second thread runs, even a library's: its locks would stay held."""
+    """Return the result of `os.fork`; None if it fails, or if a second thread runs, even a C library's.
+
+    A fork copies only the calling thread, so another thread's locks would stay held in the child.
+    """
     with suppress(OSError):
         if len(list(Path("/proc/self/task").iterdir())) == 1:
             return os.fork()

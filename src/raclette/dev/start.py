@@ -1,8 +1,12 @@
 """Startup of a development chain: new, from a state file, from its data folder, or as a fork.
 
-`raclette dev` and `raclette.testing` call `start`. A *fork* continues a remote node's chain after the *fork block*. Its
-`Origin` fetches that chain's state on demand and caches it in a file. `Origin.run_fetching` repeats a function
-until no state is missing. Startup disconnects the origin, because its next fetch may run in another event loop.
+A development chain is a one-process chain for testing contracts. `raclette dev` and `raclette.testing` call `start`,
+which uses the first source that applies: the data folder, an existing `state` file, the `init` file, or a new genesis.
+
+With any source, the chain may be a *fork*: it continues a remote node's chain after the *fork block*, which its genesis
+records. Its `Origin` fetches remote state on demand and caches it in `cache_file`. Where that is None, it uses a file
+that all forks of that block share. `Origin.run_fetching(work)` calls `work` again after each fetch of missing state, so
+`work` must be safe to repeat. Startup disconnects the origin, because its next fetch may run in another event loop.
 """
 
 import json
@@ -33,11 +37,16 @@ Warn = Callable[[str], None]
 
 
 class StartOptions(NamedTuple):
-    """Startup options. `is_chosen`: the user set some field of `plan`.
+    """What chain to start, and where its data is kept.
 
-    `folder` stores the whole chain. `state` and `init` are state files, which have only accounts: `state` is read at
-    startup if it exists and written at exit, while `init` is only read. `url` is the node to fork, and
-    `block` is the fork block: a number, a tag, or None for the latest.
+    Attributes:
+        plan: The settings of a new genesis: test accounts, chain id, hard fork and so on.
+        is_chosen: Whether the user set any field of `plan`. Only then must a chain in `folder` match the plan.
+        folder: Stores the whole chain, with its blocks. None keeps the chain in memory.
+        state: A state file, which has accounts but no blocks. It is read if it exists; the caller writes it at exit.
+        init: A state file that is only read, so it may come from another program.
+        url: The node to fork.
+        block: The fork block: a number, a tag, or None for the latest.
     """
 
     plan: Plan = Plan()
@@ -57,7 +66,7 @@ async def start(options: StartOptions, warn: Warn = lambda line: None) -> DevCha
     if file is not None:
         data = read_bytes(file)
         try:
-            saved = read(unpack(data))
+            saved = read(unpack(data))  # `unpack` undoes gzip and hex encoding
             if file == options.state and not saved.is_own:
                 raise ConfigError(
                     "another program wrote this file, and --state would overwrite that program's data; "
@@ -93,13 +102,14 @@ async def _new_genesis(options: StartOptions, cache_file: Path | None, warn: War
 
 async def _from_state(options: StartOptions, saved: Saved, warn: Warn) -> DevChain:
     """Open a chain in memory with the accounts of a state file."""
-    if saved.genesis is not None:  # a fork wrote the file
+    if saved.genesis is not None:  # only a fork's file has a genesis; resume that fork
         dev = DevChain(saved.genesis, origin=await _reopen_origin(options, saved.genesis, cache_file=None, warn=warn))
-    elif options.url is None:
+    elif options.url is None:  # no fork: the accounts go straight into the genesis
         return DevChain(make_genesis(options.plan, saved))
-    else:
+    else:  # a new fork
         genesis, origin = await _new_genesis(options, cache_file=None, warn=warn)
         dev = DevChain(genesis, origin=origin)
+    # Both remaining cases are forks. `restore` writes the file's accounts over the remote state.
     if dev.origin is not None:
         await dev.origin.run_fetching(lambda: restore(saved, dev))
         await dev.origin.disconnect()
@@ -129,7 +139,7 @@ async def _in_folder(options: StartOptions, folder: Path, warn: Warn) -> DevChai
         create_file(genesis_file, json.dumps(genesis.to_json(), indent=1).encode())
     if origin is None:
         return _open(genesis, folder, origin=None)
-    # The last blocks are re-executed, which may need state that the cache has lost.
+    # Opening re-executes the last stored blocks, which may need remote state that the cache has lost.
     dev = await origin.run_fetching(lambda: _open(genesis, folder, origin))
     await origin.disconnect()
     return dev
@@ -146,15 +156,18 @@ def _open(genesis: Genesis, folder: Path, origin: Origin | None) -> DevChain:
             opened.callback(store.close)
             return store
 
+        # `DevChain` calls `open_database` once it knows the hash of the genesis block.
         dev = DevChain(genesis, open_database, origin=origin)
-        opened.pop_all()
+        opened.pop_all()  # success: the database stays open
         return dev
 
 
 def _plan_matches(plan: Plan, genesis: Genesis) -> bool:
     """Return whether the plan describes the stored genesis.
 
-    Values that a fork took from the remote chain are ignored, and so are defaults that change over time.
+    For an ordinary chain the genesis is rebuilt and compared. If the plan has no timestamp or hard fork, the stored
+    ones are used, since their defaults (now, the newest) change. A fork takes values from the remote chain, so only its
+    test accounts' addresses, code size limit and chain id are compared.
     """
     fork_block = fork_block_of(genesis)
     timestamp = genesis.timestamp if plan.timestamp is None else plan.timestamp
@@ -175,7 +188,7 @@ def _with_test_accounts_only(genesis: Genesis) -> Genesis:
 
 
 async def _reopen_origin(options: StartOptions, genesis: Genesis, cache_file: Path | None, warn: Warn) -> Origin | None:
-    """Reopen the origin of a stored fork; None if the chain is not a fork."""
+    """Reopen the origin of a stored fork; None if the chain is not a fork. Without a URL, it has only its cache."""
     fork_block = fork_block_of(genesis)
     if fork_block is None:
         if options.url is not None:

@@ -1,11 +1,16 @@
 """`Reader`, through which the explorer's page handlers and templates read the chain, and its caches.
 
 `routes` creates one `Reader` for each request. Templates receive it as `reader`, so search them before you rename a
-member.
+member. Its cached properties last for that request; `ReaderCaches` holds what lasts longer.
 
-An account's name has one of three sources: the node's operator (a *local* name), the *directory* in the chain's
-state (a *registered* name), or a peer that announces the account to the *tracker*, the peer discovery server. One
-name can therefore stand for several accounts; a `Meaning` is one of them, with the source.
+Pages show accounts by name, and must not let one account pass for another. The sources of names, most trusted first:
+
+- `label`: a *local* name, given by the node's operator, or the fixed name of a built-in address.
+- `registered_name`: the name in the *directory*, a registry in the chain's state. `name` gives the label, else this.
+- `announced_names`: those of peers that announce the account to the *tracker*, the peer discovery server.
+- `own_name`: what a contract calls itself.
+
+One name can therefore stand for several accounts; a `Meaning` is one of them, with the source.
 """
 
 import statistics
@@ -53,9 +58,9 @@ from raclette.rpc.worst_condition import worst_condition
 
 # Most block sizes cached, about 200 bytes each.
 SIZES_MAX = 10_000
-# Most transactions whose outcome is cached, about 100 bytes each.
+# Size of the cache of transaction outcomes, in units of about 100 bytes: one outcome without events (`weight_of`).
 OUTCOMES_MAX = 30_000
-# Most names looked up in the directory for one page: each takes some ten microseconds.
+# Once a page has named this many accounts, `name` skips the directory: each lookup takes some ten microseconds.
 NAMES_MAX = 200
 # Labels of addresses that have no private key.
 _LABELS = {
@@ -87,7 +92,7 @@ class BlockSizeCache:
         self._sizes: OrderedDict[bytes, Size] = OrderedDict()
 
     def of(self, header: Header, load_block: Any) -> Size | None:
-        """Return a block's size, calling `load_block(hash)` if needed; None if its body is missing."""
+        """Return a block's size; None if it is not cached and `load_block(hash)` gives None instead of a `Block`."""
         size = self._sizes.get(header.hash)
         if size is None:
             block = load_block(header.hash)
@@ -107,10 +112,10 @@ class ReaderCaches:
         self.sizes = BlockSizeCache()
         self.outcomes: ResultCache[tuple[Outcome, ...]] = ResultCache(OUTCOMES_MAX, weight_of)
         self.stopwatch = Stopwatch()  # measures how long transactions take to become final
-        self.artifacts, self.names = artifacts, names
-        self.visitors = VisitorUploads()
+        self.artifacts, self.names = artifacts, names  # `artifacts` finds a contract's ABI and sources by its code
+        self.visitors = VisitorUploads()  # ABIs that visitors have uploaded for their own use
         self.tokens = TokenCache()
-        self.electorates = Electorates()
+        self.electorates = Electorates()  # the voters' weights in secret elections
 
 
 class BlockSummary(NamedTuple):
@@ -127,10 +132,11 @@ class Reader:
 
     def __init__(self, visit: PageRequest, caches: ReaderCaches) -> None:
         self.visit = visit
-        self.context = visit.context
+        self.context = visit.context  # the same resources that an RPC handler gets
         # Read-only access to the node's blocks, state and mempool.
         self.view = visit.context.view
         self.caches = caches
+        # This request's results of `name` and `needs_address`, by address, and of `state`.
         self._names: dict[bytes, str] = {}
         self._needs_address: dict[bytes, bool] = {}
         self._state: StateReader | None = None
@@ -138,7 +144,7 @@ class Reader:
     # Blocks
 
     def summarise_block(self, header: Header) -> BlockSummary:
-        """Summarise a block."""
+        """Summarise a block. If the node lacks its body, the size is the header's, with no transactions."""
         size = self.caches.sizes.of(header, self.view.block) or Size(0, len(header.encoded))
         fill = 100 * header.gas_used / header.gas_limit if header.gas_limit else 0
         return BlockSummary(header, size, fill, header.number <= self.view.finalized.number)
@@ -146,7 +152,7 @@ class Reader:
     def latest_blocks(self, count: int, newest: int | None = None) -> list[BlockSummary]:
         """Summarise the last `count` blocks up to `newest`, newest first."""
         top = self.view.head.number if newest is None else min(newest, self.view.head.number)
-        # Blocks below `view.first` have been pruned.
+        # Blocks below `view.first` have been pruned. `top` is tried even then, since its header may remain.
         lowest = max(min(top, self.view.first), top - count + 1)
         headers = (self.view.canonical(number) for number in range(top, lowest - 1, -1))
         return [self.summarise_block(header) for header in headers if header is not None]
@@ -161,7 +167,7 @@ class Reader:
         elif name in ("latest", "finalized", "safe"):
             header = {"latest": self.view.head, "finalized": self.view.finalized, "safe": self.view.safe}[name]
         if header is None:
-            first = self.view.genesis.number
+            first = self.view.genesis.number  # 0, unless this is a development chain forked from a remote one
             note = f" This chain continues another one after block {first}." if first else ""
             raise NotFound(f"There is no block {name[:80]} here.{note}")
         return header
@@ -189,7 +195,7 @@ class Reader:
         return self._state
 
     def query_ledger(self, path: str, *arguments: Any) -> Any:
-        """Query the ledger at the head; return None if it has no such query."""
+        """Run the query `path` of the ledger (the chain's state machine) at the head; None if it has no such query."""
         try:
             return self.view.ledger.query(path, arguments, self.state)
         except Misuse:
@@ -202,19 +208,19 @@ class Reader:
         return {**status, "electorate": await self.caches.electorates.read(self.view, status, self.state)}
 
     def choice(self, election: str, number: int) -> str:
-        """Return a choice's text, or its number (from 1) if the election or the choice is unknown."""
+        """Return the text of an election's choice `number`, counted from 0; if unknown, "choice 1" for 0 and so on."""
         choices = (self.query_ledger("election", election) or {}).get("choices", ())
         return choices[number] if number < len(choices) else f"choice {number + 1}"
 
     def label(self, address: bytes) -> str:
-        """Return the name that the operator or the ledger gives an account, or "". Members cannot choose it."""
+        """Return an account's local or built-in name, or "". Unlike other names, its owner cannot choose it."""
         # The reserve holds the part of the chain's own currency that is not in circulation.
         if address == RESERVE and self.currency:
             return "reserve"
         return self.caches.names.get(address) or _LABELS.get(address) or ""
 
     def name(self, address: bytes) -> str:
-        """Return an account's local name, else its registered name, else ""."""
+        """Return an account's label, else its registered name (within NAMES_MAX), else ""."""
         name = self._names.get(address)
         if name is None:
             name = self.label(address)
@@ -225,6 +231,7 @@ class Reader:
 
     @cached_property
     def _peers(self) -> PeerNames:
+        """The accounts that this node and the peers in its list from the tracker announce."""
         return PeerNames(self._host_info)
 
     def announced_names(self, address: bytes) -> list[str]:
@@ -240,6 +247,7 @@ class Reader:
         # `_peers` does not list peers that are offline, so ask the tracker too.
         should_ask_tracker = self._peers.has_tracker and len(name) <= NAME_BYTES_MAX and not is_like_address(name)
         reply = await self.context.backend.find_peer(name) if should_ask_tracker else None
+        # The reply has a record for each peer that claims the name. `ranked` keeps one meaning for each account.
         at_tracker = [meaning for record in claimants_in(reply) for meaning in meanings_in(record)]
         return ranked([*self._local_and_registered(name), *at_tracker, *self._peers.called(name)])
 
@@ -255,7 +263,10 @@ class Reader:
         return any(one.address != address for one in (*self._local_and_registered(name), *self._peers.called(name)))
 
     def own_name(self, address: bytes) -> str:
-        """Return a contract's cached symbol or name. It can be spoofed, so show the address beside it."""
+        """Return a contract's token symbol, else its name, else "". It can be spoofed, so show the address beside it.
+
+        This reads only the caches that `token` and `contract` fill.
+        """
         token = self.caches.tokens.cached(address)
         code = self.code(address) if token is None else b""
         known = self.caches.artifacts.cached(code) if code else None
@@ -277,7 +288,7 @@ class Reader:
             for account, local in self.caches.names.items()
             if name_key(local) == key
         ]
-        entry = self.query_ledger("whois", key)
+        entry = self.query_ledger("whois", key)  # the directory's entry for the name
         if entry is not None and (address := as_bytes(entry["address"], size=20)):
             meanings.append(Meaning(key, Source.DIRECTORY, address))
         return meanings
@@ -286,7 +297,7 @@ class Reader:
 
     @cached_property
     def consensus(self) -> dict[str, Any]:
-        """The engine's status."""
+        """The consensus engine's status: "protocol" is its name, and "validators", if present, has ids in 0x hex."""
         return self.view.consensus()
 
     @cached_property
@@ -296,6 +307,7 @@ class Reader:
 
     @cached_property
     def _host_info(self) -> dict[str, Any]:
+        """The status of the node's process, with its name, connections and tracker."""
         return self.context.backend.host_info()
 
     @cached_property
@@ -304,6 +316,7 @@ class Reader:
 
     @cached_property
     def _known_nodes(self) -> list[bytes]:
+        """The ids from which `maker` completes a proposer's id, of which a header may hold only a prefix."""
         return known_nodes(self.consensus, self._node_names)
 
     @cached_property
@@ -342,7 +355,7 @@ class Reader:
             return None
         artifacts = self.caches.artifacts
         known = artifacts.cached(code) or await self.context.lookup.run_in_helper(lambda: artifacts.find(code))
-        if known is not None and known.interface.entries:
+        if known is not None and known.interface.entries:  # it has an ABI
             return known
         return self.caches.visitors.find(self.visit.visitor, code) or known
 
@@ -380,7 +393,7 @@ class Reader:
 
     @cached_property
     def horizon(self) -> Horizon:
-        """The part of the chain that the node's answers cover."""
+        """The blocks that the node's answers cover. Its `note` warns if the node may lack part of the chain."""
         return self.context.horizon()
 
     @cached_property

@@ -24,7 +24,7 @@ from raclette.rpc.parameter_types import BLOCK, PENDING, BlockRef, Kind
 if TYPE_CHECKING:
     from raclette.rpc.filters import Filters
 
-REQUIRED: Any = object()
+REQUIRED: Any = object()  # the `default` of a parameter that the caller must give; None is an ordinary default
 Handler = Callable[..., Any]
 
 
@@ -41,20 +41,23 @@ class Reads(Enum):
 class Finds(Enum):
     """The kind of result of a method that searches history. It tells a fork how to merge local and remote results."""
 
-    LOGS = auto()
-    FILTER_LOGS = auto()
-    NEWEST_LOGS = auto()
-    FEES = auto()
-    CALLS = auto()
-    OLDER_TRANSACTIONS = auto()
-    NEWER_TRANSACTIONS = auto()
-    ONE_TRANSACTION = auto()
+    LOGS = auto()  # eth_getLogs
+    FILTER_LOGS = auto()  # eth_getFilterLogs
+    NEWEST_LOGS = auto()  # erigon_getLatestLogs
+    FEES = auto()  # eth_feeHistory
+    CALLS = auto()  # trace_filter
+    OLDER_TRANSACTIONS = auto()  # ots_searchTransactionsBefore
+    NEWER_TRANSACTIONS = auto()  # ots_searchTransactionsAfter
+    ONE_TRANSACTION = auto()  # ots_getTransactionBySenderAndNonce, ots_getContractCreator
     OWN = auto()  # a search that only Raclette offers; on a fork it covers only the local blocks
 
 
 @dataclass(frozen=True, slots=True)
 class Parameter:
-    """A method's parameter. `default` replaces an omitted or null value unless it is REQUIRED."""
+    """A method's positional parameter. `about` and `example` are for the docs.
+
+    `kind` parses the caller's JSON value. If that is omitted or null, the handler gets `default`, which is not parsed.
+    """
 
     name: str
     kind: Kind
@@ -65,14 +68,17 @@ class Parameter:
 
 @dataclass(frozen=True, slots=True)
 class Method:
-    """An RPC method. `handler(context, *values)` returns the result or an awaitable; `returns` is for the docs."""
+    """An RPC method. `handler(context, *arguments)` returns the result or an awaitable.
+
+    `returns` and `example` describe the result in the docs.
+    """
 
     name: str
     parameters: tuple[Parameter, ...]
     returns: str
     handler: Handler
     example: Any
-    # Indices of parameters that may name the pending block, which must be built first.
+    # Indices of the parameters of kind BLOCK, in which `begin` looks for the tag "pending".
     blocks: tuple[int, ...] = ()
     reads: Reads | Finds = Reads.NODE
 
@@ -95,7 +101,11 @@ class Method:
         ]
 
     async def begin(self, context: "Context", arguments: list[Any]) -> Any:
-        """Resolve `pending` and call the handler, whose result may be an awaitable. Raises RpcError."""
+        """Call the handler and return its result, which the caller must await if it is awaitable. Raises RpcError.
+
+        The tag "pending" means the next block, which does not exist yet. So a block is first built from the mempool,
+        and replaces the tag in `arguments`, in place.
+        """
         for index in self.blocks:
             if arguments[index] == PENDING:
                 pending = await context.lookup.pending(context.view, context.client)
@@ -118,7 +128,10 @@ class Subscriber(Protocol):
     """A connection that supports `eth_subscribe`; HTTP connections do not."""
 
     def subscribe(self, kind: str, options: Any) -> str:
-        """Start sending; returns the subscription's id. `options` as the caller wrote them. Raises RpcError."""
+        """Start notifications of `kind`, such as "newHeads"; return their id. Raises RpcError.
+
+        `options` is the caller's JSON value, not yet validated.
+        """
 
     def unsubscribe(self, subscription: str) -> bool:
         """Stop sending. Raises RpcError if there is no such subscription."""
@@ -128,20 +141,20 @@ class Subscriber(Protocol):
 class Context:
     """Resources available to a handler. `subscriber` is None over HTTP."""
 
-    backend: Backend
+    backend: Backend  # the node or development chain that is served
     limits: RpcLimits
-    lookup: Lookup
-    filters: "Filters"
+    lookup: Lookup  # caches of blocks and states, and worker threads
+    filters: "Filters"  # those installed by `eth_newFilter` and similar methods
     subscriber: Subscriber | None = None
     # The caller's IP network, by which quotas are counted (`http.clients`); empty if unknown.
     client: str = ""
-    # Whether the caller gets all of a header's `extraData` (`extra_data`).
+    # Whether a header's `extraData` is returned at its full length; see the module `extra_data`.
     whole_extra_data: bool = False
     # The methods that the operator has disabled by leaving their group out of `rpc.methods`.
     withheld: frozenset[str] = frozenset()
 
     def require(self, method: str) -> None:
-        """Raise RpcError if the method is withheld. Pages call this before they use its handler."""
+        """Raise RpcError if the method is withheld. For web pages, which call handlers without `dispatch`."""
         if method in self.withheld:
             raise method_not_found(method, f": the group {group_of(method)} is not in this node's rpc.methods")
 
@@ -153,8 +166,8 @@ class Context:
     def horizon(self, host: Mapping[str, Any] | None = None) -> Horizon:
         """Return the range of blocks that the node's answers cover, and whether later blocks may exist.
 
-        `host` is the backend's `host_info`, if the caller has read it already. A backend without peers reports no
-        horizon, and its head counts as the end of the chain.
+        `host` is `backend.host_info()`, the status of the node's process, if the caller has read it already. A backend
+        without peers reports no horizon. Its range is from its oldest block to its head, which ends the chain.
         """
         if (reported := (self.backend.host_info() if host is None else host).get("horizon")) is not None:
             return Horizon.from_json(reported)
@@ -163,9 +176,9 @@ class Context:
     def is_halted(self, host: Mapping[str, Any] | None = None) -> bool:
         """Return whether the node knows that its chain has halted. `host` is as for `horizon`.
 
-        The health condition `no-quorum` is not enough, since a node that is cut off from its peers has it too. Such a
-        node's horizon has a warning (`note`). On a mined chain the horizon cannot show a cut (`evidence_age_ms` is
-        None), so missing blocks do not prove a halt there.
+        A node that is merely cut off from its peers also reports the health condition `no-quorum`. The horizon tells
+        the two apart: that of an isolated node has a warning in `note`. On a mined chain the horizon cannot detect
+        isolation (`evidence_age_ms` is None), so `no-quorum` proves no halt there.
         """
         host = self.backend.host_info() if host is None else host
         conditions, horizon = {condition["name"] for condition in host.get("conditions", ())}, self.horizon(host)
@@ -179,12 +192,12 @@ class MethodTable:
 
     def __init__(self) -> None:
         self.methods: dict[str, Method] = {}
-        self.withheld: frozenset[str] = frozenset()
+        self.withheld: frozenset[str] = frozenset()  # set by the package `rpc.methods`; becomes `Context.withheld`
 
     def add(
         self, name: str, reads: Reads | Finds, *parameters: Parameter, returns: str, example: Any = None
     ) -> Callable[[Handler], Handler]:
-        """Return a decorator that registers a handler as `name`; `reads` declares whether it searches history."""
+        """Return a decorator that registers a handler as `name`, replacing any earlier one. See `Method`."""
 
         def register(handler: Handler) -> Handler:
             blocks = tuple(index for index, parameter in enumerate(parameters) if parameter.kind is BLOCK)

@@ -2,8 +2,9 @@
 
     python -m raclette.testing.suite_work http://127.0.0.1:8545    # or: raclette, raclette-tester, py-evm
 
-A token, a vault and an exchange are deployed once; each test begins with a snapshot and reverts to it at its end. The
-last line of output is JSON: how many tests there were, how many passed, and the processor seconds of this process.
+The same tests run on different chains to compare their speed. The contracts are deployed once; each test begins with a
+snapshot and reverts to it at its end. The last line of output is JSON: the result of `Suite.run`, and the CPU seconds
+of this whole process. These include the chain's work only if the chain runs in this process.
 """
 
 import json
@@ -24,14 +25,19 @@ from raclette.primitives.units import ETHER
 
 Case = Callable[[], None]
 
-# The tokens that each holder starts with, and the size of the owner's deposit in the exchange.
+# Each holder's starting balance of each token, and the owner's shares of the exchange's pool. ETHER is 10**18 units.
 INITIAL_TOKENS, SHARES = 1_000 * ETHER, 100 * ETHER
+# Token amounts that the tests move, all within a holder's balance.
 AMOUNTS = (0, 1, 10**9, ETHER, 17 * ETHER, 100 * ETHER)
 HOUR_S = 3_600
 
 
 def connect(name: str) -> Web3:
-    """Return a web3.py client for a URL or for a named in-process chain."""
+    """Return a web3.py client for a URL, or for a new chain in this process.
+
+    "raclette" is Raclette's chain with its own provider, and "raclette-tester" the same as a backend of eth-tester.
+    Any other name gives eth-tester with py-evm. PHRASE is the mnemonic of the funded test accounts.
+    """
     if name.startswith("http"):
         return Web3(Web3.HTTPProvider(name))
     if name == "raclette":
@@ -48,7 +54,14 @@ def connect(name: str) -> Web3:
 
 
 class Suite:
-    """The deployed contracts, and the tests."""
+    """The tests and their contracts, whose Solidity sources are in `ledgers/evm/contracts`.
+
+    - `cheese` and `bread` are ERC-20 tokens. The owner, Alice and Bob hold both; Carol starts with none.
+    - `vault` keeps deposits of the chain's native coin, and starts empty. Withdrawing without a deposit reverts.
+    - `exchange` is a constant-product market of the two tokens. It may spend those of the owner and Alice.
+
+    A `token` is a web3.py contract. A `function` is a contract function with its arguments bound, not yet sent.
+    """
 
     def __init__(self, web3: Web3) -> None:
         self.web3 = web3
@@ -61,11 +74,12 @@ class Suite:
                 self.send(token.functions.mint(holder, INITIAL_TOKENS), self.owner)
             self.send(token.functions.approve(self.exchange.address, INITIAL_TOKENS), self.owner)
             self.send(token.functions.approve(self.exchange.address, INITIAL_TOKENS), self.alice)
-        # The arguments are the pool shares to get, and the most cheese and bread to pay for them.
+        # The arguments are the pool shares to get, and the most cheese and bread to pay for them. The first depositor
+        # pays both in full, so the pool starts with 100 cheese and 200 bread.
         self.send(self.exchange.functions.deposit(SHARES, SHARES, 2 * SHARES), self.owner)
 
     def deploy(self, name: str, *values: Any) -> Any:
-        """Create one of the contracts that come with Raclette."""
+        """Deploy the bundled contract `name` as the owner, with the constructor arguments `values`; return it."""
         compiled = contract_called(name)
         abi = json.loads(_artifact(name))["abi"]
         factory = self.web3.eth.contract(abi=abi, bytecode=compiled.code)
@@ -75,13 +89,13 @@ class Suite:
         return self.web3.eth.contract(receipt["contractAddress"], abi=abi)
 
     def send(self, function: Any, sender: str, **fields: Any) -> Any:
-        """Send a transaction; return its receipt."""
+        """Send a transaction, with extra `fields` such as `value`; assert that it succeeds, and return its receipt."""
         receipt = self.web3.eth.wait_for_transaction_receipt(function.transact({"from": sender, **fields}))
         assert receipt["status"] == 1
         return receipt
 
     def refused(self, function: Any, sender: str) -> None:
-        """Assert that the call reverts."""
+        """Assert that the call reverts. It is only simulated, with `eth_call`."""
         try:
             function.call({"from": sender})
         except _revert_errors():
@@ -99,7 +113,7 @@ class Suite:
                 yield partial(self.refuse_transfer, token, INITIAL_TOKENS + 1 + amount)
                 yield partial(self.refuse_mint, token, amount)
                 yield partial(self.estimate_and_send, token, amount)
-                yield partial(self.swap, token, amount + 1)
+                yield partial(self.swap, token, amount + 1)  # + 1: never a swap of nothing
                 yield partial(self.refuse_swap, token, amount + 1)
                 yield partial(self.read_balances, token)
         for size in range(1, 13):  # coins in `save` and `pay`, hours in `travel`
@@ -139,13 +153,13 @@ class Suite:
         assert self.send(transfer, self.alice, gas=gas)["gasUsed"] <= gas
 
     def swap(self, token: Any, amount: int) -> None:
-        """Test a swap at the quoted price."""
+        """Test a swap that demands the quoted output as its minimum."""
         quoted = self.exchange.functions.quote(token.address, amount).call()
         self.send(self.exchange.functions.swap(token.address, amount, quoted), self.alice)
         assert token.functions.balanceOf(self.alice).call() == INITIAL_TOKENS - amount
 
     def refuse_swap(self, token: Any, amount: int) -> None:
-        """Test that a swap below the minimum output reverts."""
+        """Test that a swap reverts if its minimum output, here more than the whole pool holds, cannot be met."""
         self.refused(self.exchange.functions.swap(token.address, amount, 3 * SHARES), self.alice)
 
     def read_balances(self, token: Any) -> None:
@@ -171,7 +185,7 @@ class Suite:
     def travel(self, seconds: int) -> None:
         """Test advancing the chain's time."""
         before = self.web3.eth.get_block("latest")["timestamp"]
-        tester = getattr(self.web3.provider, "ethereum_tester", None)
+        tester = getattr(self.web3.provider, "ethereum_tester", None)  # eth-tester has its own API for the clock
         if tester is None:
             self.request("evm_increaseTime", seconds)
             self.request("evm_mine")
@@ -181,7 +195,7 @@ class Suite:
         assert self.web3.eth.get_block("latest")["timestamp"] >= before + seconds
 
     def request(self, method: str, *values: Any) -> Any:
-        """Call any method of the chain."""
+        """Send a raw JSON-RPC request; assert that it succeeds, and return its result."""
         answer: Any = self.web3.provider.make_request(method, list(values))
         assert "error" not in answer, answer
         return answer.get("result")
@@ -202,6 +216,7 @@ class Suite:
 
 
 def _artifact(name: str) -> str:
+    """Return the compiler's JSON output for a bundled contract, which has its ABI."""
     from importlib.resources import files
 
     return (files("raclette.ledgers.evm.contracts") / f"{name}.json").read_text("utf-8")

@@ -1,9 +1,15 @@
 """Resolves the account names that users type to addresses, and formats addresses as names.
 
-A name has three possible sources, in order of precedence: the local wallet, the *directory* (the registry of names on
-the chain), and *peers* (nodes that announce a name and an account to the *tracker*, the discovery server). A `Meaning`
-is one account that a name has in one source. A *label* is a name for display, with the address added if the name alone
-is ambiguous.
+A payment to "bob" must not silently reach another bob. So `Names` collects every account that a name can mean, each as
+a `Meaning` with its source, before it chooses. The sources, in order of precedence:
+
+1. The local wallet.
+2. The *directory*, the registry of names on the chain. The chain's state machine, its *ledger*, answers the queries
+   `whois` (by name), `account` and `public_key` (by address). A custom ledger may lack them, or answer anything.
+3. *Peers*: nodes that announce any name and account to the *tracker*, the discovery server. The node's status has the
+   *listed* peers. Finding offline ones too takes a query to the tracker for each name.
+
+A *label* is a name for display, with the address added if the name alone is ambiguous.
 """
 
 from collections.abc import Callable, Sequence
@@ -23,15 +29,15 @@ from raclette.wallet.verification import is_public_key, read_bytes
 # Maximum calls that a node accepts in one batch.
 ASKED_MAX = 1_000
 
-# A function that picks one of a name's several accounts.
+# Picks an account for an ambiguous name. It gets the name, and two or more meanings in order of precedence.
 Choose = Callable[[str, Sequence[Meaning]], Meaning]
 
 
 class Recipient(NamedTuple):
     """A payee. The public key (33 bytes) is None if unpublished; then no memo can be encrypted for it.
 
-    `name` is for display. It includes the address if the name has several accounts. If the wallet calls the account
-    otherwise, it begins with that name: "bob (sample-1)".
+    `name` is what the user typed, for display. It includes the address if the name has several accounts. Otherwise, if
+    the typed name "sample-1" means the account that the wallet calls "bob", it is "bob (sample-1)".
     """
 
     address: bytes
@@ -50,7 +56,7 @@ def describe(meaning: Meaning) -> str:
 
 
 def by_precedence(name: str, meanings: Sequence[Meaning]) -> Meaning:
-    """Choose among a name's accounts without asking. Raises ConfigError if only peers claim the name."""
+    """Choose the first meaning without asking. Raises ConfigError if there are several, and all come from peers."""
     if (first := preferred(meanings)) is None:
         claims = ", ".join(map(describe, meanings))
         raise ConfigError(f"several peers claim the name {name!r}: {claims}; use one of these addresses instead")
@@ -71,11 +77,11 @@ class Names:
         self._peer_names: PeerNames | None = None
 
     async def meanings(self, name: str) -> list[Meaning]:
-        """Return all accounts that a name can mean, ignoring case, in order of precedence."""
+        """Return the `claims` of a name with each account only once, in order of precedence."""
         return ranked(await self.claims(name))
 
     async def claims(self, name: str) -> list[Meaning]:
-        """Return the meanings of a name by each source, so an account can occur several times."""
+        """Return what each source says that a name means, ignoring case. An account can occur several times."""
         name = same_text(name)  # stripped, and normalised to NFC
         found = self._in_wallet(name)
         if is_like_address(name) and len(name) > NAME_MAX:
@@ -83,11 +89,12 @@ class Names:
         peers = await self._peers()
         try:
             registered = await self._in_directory(name)
-        except FalseAnswer:
+        except FalseAnswer:  # the answer was malformed
             if not found:
                 raise
             return found  # a custom ledger's `whois` may answer anything, and the wallet has precedence
         found += registered
+        # A name that is already found is still looked up at the tracker, to reveal other accounts that claim it.
         if not found or (peers.has_tracker and not self._is_bulk):
             found += await self._at_tracker(name, is_registered=bool(registered))
         return [*found, *peers.called(name)]
@@ -98,7 +105,7 @@ class Names:
             address = parse_address(who)
         except DecodeError as error:
             if meanings := await self.meanings(who):
-                return await self._choose_recipient(bare(who), meanings)
+                return await self._choose_recipient(bare(who), meanings)  # `bare` strips blank and invisible characters
             raise (ConfigError(str(error)) if is_like_address(who) else await self._unknown_name_error(who)) from None
         return Recipient(address, await self.public_key(address), who)
 
@@ -113,7 +120,7 @@ class Names:
         )
 
     async def name_of(self, address: bytes) -> str | None:
-        """Return an account's name in the wallet, else in the directory, else as a listed peer. See `label`."""
+        """Return an account's name in the wallet, directory or listed peers, in that order; it may need a `label`."""
         if own := self._wallet_name_of(address):
             return own
         account = await self._call_if_supported("raclette_query", "account", [checksum_address(address)])
@@ -123,12 +130,12 @@ class Names:
 
     async def label(self, name: str, address: bytes) -> str:
         """Return the name alone if it means only this account, else with the address."""
-        # A peer's name can imitate another account's label.
+        # A peer could call itself "bob (0x...)" to imitate another account's label.
         is_clear = "(" not in name and means_only(await self.meanings(name), address)
         return name if is_clear else with_address(name, address)
 
     async def label_registered(self, name: str, address: bytes) -> str:
-        """Do the same as `label` for a name that the account has in the directory, without an RPC call per name."""
+        """Return the label of the account's name in the directory. To save calls, only listed peers are checked."""
         known = Meaning(name, Source.DIRECTORY, address)
         meanings = [*self._in_wallet(name), known, *(await self._peers()).called(name)]
         return name if means_only(meanings, address) else with_address(name, address)
@@ -151,7 +158,7 @@ class Names:
         return next((one.name for one in self._wallet_accounts if one.address == address), None)
 
     def _in_wallet(self, name: str) -> list[Meaning]:
-        """Return the wallet's accounts of a name. Copied keystores can differ only in case: the exact one is first."""
+        """Return the wallet's accounts of a name, ignoring case. If there are several, the exact spelling is first."""
         key = name_key(name)
         found = [one for one in self._wallet_accounts if name_key(one.name) == key]
         if not found:
@@ -169,9 +176,10 @@ class Names:
             ]
 
     async def _at_tracker(self, name: str, *, is_registered: bool) -> list[Meaning]:
-        """Return the peers that claim a name at the tracker, even offline ones; none on a web wallet's port.
+        """Ask the tracker, through the node, for all peers that claim a name, even offline ones.
 
-        If the name `is_registered` in the directory, the call's second parameter makes the node ask the tracker anyway.
+        `raclette_resolve` answers from the directory if it can. So if the name `is_registered` there, the second
+        parameter (`peers_only`) skips the directory. A port without this method, such as a web wallet's, gives [].
         """
         try:
             answer = await self._client.call("raclette_resolve", name, *([True] if is_registered else []))
@@ -186,6 +194,7 @@ class Names:
         if answer is None:
             return []
         source = Source.PEER if answer.get("source") == "tracker" else Source.DIRECTORY
+        # The answer itself is the first claim, and has no "name". "namesakes" has the other peers' claims.
         claims = [answer | {"name": name}, *answer.get("namesakes", ())]
         with refusing_malformed("raclette_resolve", DecodeError):
             return [
@@ -219,7 +228,7 @@ class Names:
         return UnknownAccount(f"unknown recipient {who!r} (searched {searched}){await self._typo_hint(same_text(who))}")
 
     async def _typo_hint(self, name: str) -> str:
-        """Suggest a similar name. The directory cannot be listed, so every name one typo away is queried."""
+        """Return "; did you mean ...?" or "". The directory cannot be listed, so names one typo away are queried."""
         if hint := did_you_mean(name, [one.name for one in self._wallet_accounts]):
             return f"; {hint.rstrip()}"
         near = as_name(name)  # the closest valid name, which may be empty

@@ -1,7 +1,10 @@
 """Commands `verify`, `trie`, `mine`, `sim` and `live` of `raclette lab bench`, and helpers for its other commands.
 
-Each benchmark compares its figure with a target, or with a reference implementation measured in the same run. Workloads
-are imported inside the commands, so that printing the help stays fast.
+Each benchmark compares its figure with a target, or with a reference implementation measured in the same run. The
+figures go into a dict, which `show` prints. Missing a target does not change the exit code.
+
+`cli/commands.py` registers the commands, and their docstrings are their help. `@one_line_errors` turns expected errors
+into a message and an exit code. Workloads are imported inside the commands, so that printing the help stays fast.
 """
 
 import asyncio
@@ -24,12 +27,12 @@ from raclette.system.usage import usable_cores
 
 # Batches of trie updates that are drawn before the clock starts, and the size of each value.
 PREPARED_BATCHES, TRIE_VALUE_BYTES = 50, 70
-# Targets and references, each with where it comes from.
+# The rates that Raclette aims at. In `verify` and `trie`, "ratio" is the measured rate divided by the target.
 VERIFY_TARGET = 14_000  # senders a second a core: libsecp256k1 and a slicing decoder, measured when it was designed
 TRIE_TARGET = 100_000  # updates a second
 MINE_TARGET = 25_000_000  # hashes a second a core with AVX-512; gcc's best vector code gave 23 to 26 million
 
-# Display names of simulator figures whose field names are unclear.
+# Display names of the figures of `sim`. Its reference, the "bare loop", is an event loop on `heapq`.
 SIMULATOR_LABELS = {
     "p10_ms": "until a tenth of the nodes have a block (ms)",
     "p50_ms": "until half of them have it (ms)",
@@ -59,7 +62,10 @@ Seconds = Annotated[float, typer.Option(min=0.1, help="How long to measure.")]
 
 
 def show(result: dict[str, Any], json: bool, title: str, names: Mapping[str, str] = MappingProxyType({})) -> None:
-    """Print the figures as JSON or text. `names` maps fields to display names."""
+    """Print the figures as JSON, or as text with one row for each value.
+
+    Nested keys are joined, as in "etcd.p50_ms". Each part takes its display name from `names`, or else from `named`.
+    """
     from raclette.lab.report.names import named
 
     if json:
@@ -79,7 +85,10 @@ def _format_figure(value: Any) -> Any:
 
 
 def measure_rate(work: Callable[[], int], seconds: float) -> tuple[float, int]:
-    """Repeat `work`, which returns the units it did; return (units per CPU second, units)."""
+    """Repeat `work` for `seconds` of wall-clock time; return (units per CPU second, total units).
+
+    `work` returns how many units, such as transfers or updates, it has processed.
+    """
     units, start, end = 0, time.process_time(), time.perf_counter() + seconds
     while time.perf_counter() < end:
         units += work()
@@ -97,7 +106,7 @@ def senders_per_s(seconds: float) -> float:
 
     def work() -> int:
         for raw in transfers:
-            ledger.decode(raw)
+            ledger.decode(raw)  # also recovers the sender from the signature
         return len(transfers)
 
     return measure_rate(work, seconds)[0]
@@ -140,7 +149,8 @@ def trie(
     initial_root = current.root_hash  # encodes every node now, so that this work is not timed
 
     key_batches = [[trie_keys[random.below(keys)] for _ in range(batch)] for _ in range(PREPARED_BATCHES)]
-    # Two rounds with different values: writing a key's current value would cost almost nothing.
+    # Each key batch occurs twice in the cycle, with different values. Otherwise later cycles would write the values
+    # that the keys already have, which costs almost nothing.
     batches = [
         {name: random.bytes(TRIE_VALUE_BYTES) for name in batch_keys} for batch_keys in (*key_batches, *key_batches)
     ]
@@ -172,7 +182,10 @@ def trie(
 
 
 def _measure_py_trie(names: list[bytes], batch: int) -> dict[str, Any]:
-    """Measure py-trie on a smaller trie, which favours it. Empty if it is not installed."""
+    """Time py-trie as it inserts the keys `names`, reading the root after every `batch`; {} if it is not installed.
+
+    Its trie starts empty and stays small, which favours it.
+    """
     try:
         from trie import HexaryTrie
     except ImportError:
@@ -224,11 +237,12 @@ def sim(
     from raclette.lab.report.names import counted
 
     if kernel == "reference" or fidelity == "model":
+        # Raises ConfigError only if the user has typed --share or --no-share.
         refuse(given(context) & {"share"}, "has no effect here; it needs the fast kernel and --fidelity engine")
     with progress_bar(wanted=nodes * blocks >= PROGRESS_BAR_DELIVERIES) as progress:
         bar = progress.add_task("linking nodes" if fidelity == "model" else "nodes at work", total=None)
 
-        def on_progress(arrived: int) -> None:
+        def on_progress(arrived: int) -> None:  # `arrived`: block deliveries so far, over all nodes
             progress.update(bar, description="blocks at nodes", total=nodes * blocks, completed=arrived)
 
         result = measure(nodes, blocks, seed, kernel=kernel, fidelity=fidelity, share=share, heard=on_progress)
@@ -284,8 +298,9 @@ def live(
     )
     # Transfers are signed in advance. If they run out, the measurement is repeated with more.
     result = with_enough_signed(lambda signed_per_s: asyncio.run(measure(signed_per_s=signed_per_s)))
-    # Every node checks every signature, which limits the throughput. Use the faster of two measurements: other work on
-    # the machine can only lower the rate, which would make `share_of_limit` look too good.
+    # Every node checks every signature, and the nodes share the cores, which limits the throughput. The check rate is
+    # measured before and after the run, and the higher one counts: other work on the machine can only lower it, which
+    # would make `share_of_limit` look too good.
     limit = max(senders_before, senders_per_s(2.0)) * cores / nodes
     if not json:
         console.print(f"Signature checks alone allow {limit:,.0f} transfers a second")
@@ -296,5 +311,5 @@ def live(
         result |= compare_with_etcd(result) if etcd else {}
     except EtcdFailed as error:
         fail(f"{error}; --no-etcd leaves it out", VERDICT_FAILED)
-    finally:
+    finally:  # `fail` exits by raising, and Raclette's own figures are still printed
         show(result, json, f"closed loop of signed {'token ' if 'plain' in result else ''}transfers", LIVE_LABELS)

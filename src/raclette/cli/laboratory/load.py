@@ -1,10 +1,12 @@
 """Closed-loop load generator for running nodes, and its measurements.
 
-The generator shares the machine with the nodes, so it signs in advance, sends batches over WebSockets where nodes stay
-up, and learns of commits from one node's new heads. Each account's transactions go to the same node, in order.
+In a closed loop, a fixed number of transactions is in flight: new ones are sent only as earlier ones commit, that is,
+appear in a block of one watched node. The generator shares the machine with the nodes, so it saves CPU time by signing
+in advance and sending batches. Each account's transactions go to the same node, so their nonces arrive in order.
 
 `ClosedLoop` is the generator, which `raclette lab load` and the demo use too. `measure_live` is the workload of
-`raclette lab bench live`. Throughout, `raws` are signed, encoded transactions.
+`raclette lab bench live`. It first times *singles*: transfers sent one at a time to the idle network. Then it measures
+the loop in consecutive *windows* of time, each after a warm-up. Throughout, `raws` are signed, encoded transactions.
 """
 
 import asyncio
@@ -32,7 +34,7 @@ from raclette.wallet.client import RpcClient, RpcSocket
 
 # Transactions handed over in one request.
 BATCH = 50
-# Requests measured one at a time, before the load, and those sent before them to warm up.
+# How many singles are measured, and how many are sent before them to warm up.
 SINGLES, SINGLES_WARM_UP = 200, 30
 # Warm-up before the figures count: connections, caches, the gossip tree.
 WARM_UP_S = 2.0
@@ -51,7 +53,11 @@ class RanOut(LoadFailed):
 
 
 class ClosedLoop:
-    """Load generator that keeps `outstanding` transactions in flight until it is stopped or has no more."""
+    """Load generator that keeps up to `outstanding` transactions in flight until it is stopped or has no more.
+
+    Each node has one client, one queue, one sending task and an equal part of `outstanding`. An `index` is a node's
+    position in `clients`. Times are from `time.perf_counter`.
+    """
 
     def __init__(
         self, clients: Sequence[RpcClient | RpcSocket], raws: Sequence[bytes], turns: Sequence[int], outstanding: int
@@ -68,14 +74,16 @@ class ClosedLoop:
         self._sent: dict[str, tuple[float, int]] = {}
         self.committed: list[tuple[float, float]] = []  # (when, latency) in seconds
         self.submitted = 0
-        self.refused: list[str] = []
+        self.refused: list[str] = []  # the nodes' error messages
         self._stopping = False
+        # Callers may replace this hook. It gets the total number of commits after each block.
         self.on_progress: Callable[[int], None] = lambda committed: None
 
     async def run(self, watcher: RpcClient) -> None:
         """Send until stopped or out of transactions, then wait for all commits. Raises LoadFailed.
 
-        A refusal fails at once, since the account's later transactions would wait for ever.
+        Commits are read from the node of `watcher`. One refusal fails the run, since the account's later transactions
+        would wait for ever for the missing nonce.
         """
         async with watch_blocks(watcher, self._block_committed):
             await asyncio.gather(*(self._send(index) for index in range(len(self._clients))))
@@ -100,11 +108,11 @@ class ClosedLoop:
 
     @property
     def has_run_out(self) -> bool:
-        """Whether a node has been sent all its transactions."""
+        """Whether any node's queue is empty, so that the full load cannot be kept up. Also true after `retire`."""
         return not all(self._queues)
 
     def retire(self, index: int) -> None:
-        """Redirect the queued transactions of a node that is about to stop."""
+        """Move the queue of a node that is about to stop to the next node, whose task must still be sending."""
         other = (index + 1) % len(self._clients)
         self._queues[other].extend(self._queues[index])
         self._queues[index].clear()
@@ -119,6 +127,7 @@ class ClosedLoop:
         while queue and not self._stopping and not self.refused:
             free = self._limit_per_node - self._in_flight[index]
             if free < min(BATCH, self._limit_per_node):
+                # Wait for room for a whole batch. The timeout lets this task notice a refusal at another node.
                 capacity_freed.clear()
                 with suppress(asyncio.TimeoutError):
                     await asyncio.wait_for(capacity_freed.wait(), 1.0)
@@ -154,7 +163,7 @@ class ClosedLoop:
 
 @asynccontextmanager
 async def open_sockets(clients: Sequence[RpcClient]) -> AsyncIterator[list[RpcSocket]]:
-    """Open a WebSocket to each node, which must stay up. A call costs a fifth of one by HTTP."""
+    """Open a WebSocket to each node, which must stay up. A call on it costs a fifth as much as one over HTTP."""
     async with AsyncExitStack() as stack:
         yield [await stack.enter_async_context(client.socket()) for client in clients]
 
@@ -166,6 +175,7 @@ async def watch_blocks(client: RpcClient, on_block: Callable[[Sequence[str]], No
     async def follow(socket: RpcSocket, height: int) -> None:
         async for head in socket.subscribed_heads():
             number = int(head["number"], 16)
+            # Fetch every block above `height`, the last one seen. `False` asks for hashes, not whole transactions.
             for missing in range(height + 1, number + 1):
                 block = await socket.call("eth_getBlockByNumber", hex(missing), False)
                 if block is not None:
@@ -231,8 +241,8 @@ async def measure_live(
 ) -> dict[str, Any]:
     """Start a local network and measure it under load: alone, with `readers`, and while a node joins if `join`.
 
-    On a ledger with contracts the load is token transfers; plain transfers are measured first and reported as `plain`.
-    Raises LoadFailed.
+    `readers` is the number of threads that read blocks over RPC. On a ledger with contracts the load is token
+    transfers; plain transfers of coins are measured first and reported as `plain`. Raises LoadFailed.
     """
     with tempfile.TemporaryDirectory(prefix="raclette-bench-") as folder:
         # A `late` node starts only on request. It is the last of `network.members`, and not in `network.nodes`.
@@ -255,7 +265,10 @@ async def measure_load(
     ledger: str = "bank",
     join: bool = False,
 ) -> dict[str, Any]:
-    """Load a new, linked network with ACCOUNTS sample accounts, as `measure_live` describes. Raises LoadFailed."""
+    """Measure the windows of `measure_live`. The first one's figures are at the result's top level. Raises LoadFailed.
+
+    The nodes must be connected, and the senders among the ACCOUNTS sample accounts must still be unused.
+    """
     clients = [node.client for node in network.nodes]
     chain_id, per_window = network.genesis.chain_id, int(signed_per_s * (seconds + WARM_UP_S))
     count = per_window * (2 + join)  # one window without readers, one with them, and one more if a node joins
@@ -301,7 +314,7 @@ async def measure_singles(network: LocalNetwork) -> dict[str, Any]:
     await single_requests(client, raws[:SINGLES_WARM_UP])
     before = network.cpu_seconds()
     p50, p99 = percentiles(await single_requests(client, raws[SINGLES_WARM_UP:]))
-    # CPU seconds per thousand transfers are milliseconds per transfer.
+    # CPU seconds per thousand transfers are milliseconds per transfer. None if the CPU time cannot be read.
     cpu = used_per(SINGLES / 1e3, before, network.cpu_seconds())
     return {"single_p50_ms": p50, "single_p99_ms": p99, "single_cpu_ms": cpu}
 
@@ -309,7 +322,7 @@ async def measure_singles(network: LocalNetwork) -> dict[str, Any]:
 async def _measure_plain(
     network: LocalNetwork, sockets: Sequence[RpcSocket], seconds: float, outstanding: int, raws: Sequence[bytes]
 ) -> dict[str, Any]:
-    """Measure plain transfers, sent by separate accounts."""
+    """Measure one window of plain transfers. They are the workload of the ledger "bank", whichever ledger runs."""
     generator = ClosedLoop(sockets, raws, sample_turns_of("bank", len(raws), PLAIN_SENDERS), outstanding)
     run = asyncio.create_task(generator.run(network.nodes[0].client))
     figures = await _measure_window(network, generator, seconds)
@@ -343,7 +356,7 @@ async def _join(newcomer: LocalNode, other: RpcClient) -> float:
 
 
 async def _measure_window(network: LocalNetwork, generator: ClosedLoop, seconds: float) -> dict[str, Any]:
-    """Measure commits for `seconds`, after a warm-up."""
+    """Watch the running generator for `seconds`, after a warm-up. The CPU time is that of all nodes together."""
     await asyncio.sleep(WARM_UP_S)
     start, cpu = time.perf_counter(), network.cpu_seconds()
     await asyncio.sleep(seconds)

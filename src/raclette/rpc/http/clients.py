@@ -1,12 +1,17 @@
 """Per-client quotas of connections, request slots and memory. CPU time is shared by `loop_time_budget`.
 
-A client is an IPv4 /24 or IPv6 /64 (`live.addresses.network_of`), so reconnecting or switching addresses does not reset
-its quota. A client may exceed its share while there is room, and gives way to one that is within its own.
-Trusted proxies may use all connections; their requests count for the forwarded clients.
+One busy or hostile client must not lock the others out of the RPC server. So each resource has a `total` for the
+server, and one client's *share* of it, `each`; the parameter `share` gives that as a fraction. A client may exceed its
+share while there is room. On a full server, it may be *cut* in favour of a client within its share: a callback ends one
+of its requests or connections. `Clients` holds one server's budgets, which are of three kinds:
 
-`Clients` holds all budgets of one server. In each budget, `total` is the server's limit, `each` is one client's share,
-and `held` is the current use by client. To *cut* a holder is to evict it, through a callback that ends its request or
-connection. `PROXIES` is the one client name of all trusted proxies; the limit of a share does not apply to it.
+- `Connections` counts TCP connections, and closes idle ones first.
+- `Slots` counts long-lived uses, such as WebSockets and subscriptions.
+- `MemoryBudget` counts buffered bytes, in one `Reservation` for each request or connection.
+
+A client is an IPv4 /24 or IPv6 /64 (`live.addresses.network_of`), so reconnecting or switching addresses does not reset
+its quota. The connections of all trusted reverse proxies count for one client, `PROXIES`, which no share limits. The
+requests on those connections count for the clients that the proxies forward.
 """
 
 import asyncio
@@ -19,7 +24,7 @@ from raclette.primitives.units import KIBIBYTE
 from raclette.rpc.config import RpcConfig
 from raclette.rpc.http.proxies import PROXIES, Proxies
 
-# Bytes of one request or answer that are not counted: most have fewer.
+# `Reservation.count` ignores growth up to this size, so most requests and answers need no accounting.
 UNCOUNTED_BYTES_MAX = 16 * KIBIBYTE
 # Slots guaranteed to a client, however small its share is.
 SLOTS_MIN = 8
@@ -29,13 +34,13 @@ SUBSCRIPTIONS_PER_WEBSOCKET = 16
 
 
 class Quota:
-    """A count of slots or bytes with a total and a per-client limit."""
+    """A plain counter of slots or bytes. It evicts nobody, and `take` treats a client's share as a hard limit."""
 
     def __init__(self, total: int, share: float, least: int = SLOTS_MIN) -> None:
         """Limit each client to `share` of `total`, but to no less than `least`."""
         self.total = total
         self.each = min(total, max(int(total * share), least))
-        self.held: dict[str, int] = {}
+        self.held: dict[str, int] = {}  # by client; `used` is the sum
         self.used = 0
 
     def take(self, client: str, amount: int = 1) -> bool:
@@ -65,7 +70,7 @@ class Quota:
 
 
 class Slot:
-    """One of `Slots`. Release it with `close`, also after `cut` has been called."""
+    """One of `Slots`. It counts until `close`, even after a cut. `cut` is None if it is uncuttable or already cut."""
 
     def __init__(self, slots: "Slots", client: str, cut: Callable[[], None] | None) -> None:
         self.client, self.cut, self._slots = client, cut, slots
@@ -84,7 +89,10 @@ class Slots:
     """
 
     def __init__(self, total: int, share: float, least: int = SLOTS_MIN, *, keeps_share_free: bool = False) -> None:
-        """With `keeps_share_free`, there is no room for excess slots once only one share is free."""
+        """Start empty. `keeps_share_free` reserves the last `each` slots for clients within their share.
+
+        With a total of 100 and a share of 25, a lone client then gets 75 slots instead of 100.
+        """
         self.total, self.each = total, Quota(total, share, least).each
         # While fewer slots than this are in use, any client gets one.
         self._unrestricted = total - self.each if keeps_share_free else total
@@ -156,7 +164,11 @@ class Reservation:
         return self._memory.add(self, size)
 
     def count(self, size: int) -> bool:
-        """Resize the reservation to `size` bytes; return False if there is no room. Small increases are not counted."""
+        """Resize the reservation to `size` bytes; return False if there is no room.
+
+        An increase of at most UNCOUNTED_BYTES_MAX succeeds but leaves `self.size` as it is. Small steps therefore add
+        up, and are counted once their sum exceeds that.
+        """
         increase = size - self.size
         return 0 <= increase <= UNCOUNTED_BYTES_MAX or self._memory.add(self, increase)
 
@@ -192,8 +204,9 @@ class MemoryBudget:
 
     def __init__(self, total: int, share: float, least: int = 0) -> None:
         self._quota = Quota(total, share, least)
-        self._holders: dict[str, set[Reservation]] = {}
-        # Clients that hold more than half of their share.
+        self._holders: dict[str, set[Reservation]] = {}  # each client's reservations that are not empty
+        # Clients that hold more than half of their share. This gives backpressure: the dispatcher delays their next
+        # requests with `wait_for_room`, so that unsent responses do not pile up.
         self.tight: set[str] = set()
         # Set, and removed, when a client holds at most half of its share again.
         self._room_events: dict[str, asyncio.Event] = {}
@@ -204,7 +217,7 @@ class MemoryBudget:
         return self._quota.used
 
     def hold(self, client: str, cut: Callable[[], None]) -> Reservation:
-        """Start counting for a request or connection, which `cut` aborts."""
+        """Return an empty reservation for a request or connection, which `cut` aborts."""
         return Reservation(self, client, cut)
 
     async def wait_for_room(self, client: str) -> None:
@@ -244,7 +257,7 @@ class MemoryBudget:
                 del self._holders[reservation.client]
 
     def _cut_largest(self) -> bool:
-        """End the largest request or connection of the client that holds most."""
+        """Release and cut the largest reservation of the client that holds most; return False if there is none."""
         if not self._holders:
             return False
         largest_client = max(self._holders, key=self._quota.held.__getitem__)
@@ -277,7 +290,7 @@ class Connections:
     def __init__(self, total: int, share: float) -> None:
         self._total, self._each = total, Quota(total, share).each
         self._count = 0
-        self._open: dict[str, dict[Closable, None]] = {}
+        self._open: dict[str, dict[Closable, None]] = {}  # each client's connections as an ordered set, oldest first
 
     def admit(self, client: str, new: Closable) -> bool:
         """Count a new connection; False if it has to be closed."""
@@ -320,7 +333,10 @@ class Connections:
         return True
 
     def _abort_of_largest(self, client: str) -> bool:
-        """Abort the largest client's oldest connection if it has at least two more than `client`; return whether so."""
+        """Abort the oldest connection of the client with the most, to make room for `client`; return whether it did.
+
+        That client must have at least two more than `client`. With only one more, the two would just swap places.
+        """
         largest_client = max(self._open, key=lambda name: len(self._open[name]), default="")
         if len(self._open.get(largest_client, ())) <= len(self._open.get(client, ())) + 1:
             return False
@@ -337,9 +353,11 @@ class Clients:
         limits, share = config.limits, config.limits.client_share
         self.proxies = Proxies(config.proxies)
         self.connections = Connections(limits.connections_max, share)
-        # Requests in progress that came through proxies: each holds a connection, and a newcomer needs a free one.
+        # Requests in progress that came through proxies. Each occupies a proxy's connection, and a new client's request
+        # needs a free connection before it can be identified, so one share is kept free.
         self.forwarded = Slots(limits.connections_max, share, keeps_share_free=True)
         self.websockets = Slots(limits.websockets_max, share)
+        # The total is never below `subscriptions_max`, the limit of a single WebSocket.
         subscriptions = max(SUBSCRIPTIONS_PER_WEBSOCKET * limits.websockets_max, limits.subscriptions_max)
         self.subscriptions = Slots(subscriptions, share)
         # Streams that update open web pages.
@@ -352,7 +370,10 @@ class Clients:
 
     @contextmanager
     def proxy_slot(self, peer: str, client: str, cut: Callable[[], None] | None = None) -> Iterator[bool]:
-        """Hold a slot for a forwarded request if `peer` is a trusted proxy. Yields False if none is left."""
+        """Hold a `forwarded` slot for `client` during a request; yield whether the request may proceed.
+
+        `peer` is the IP address at the other end of the connection. Unless that is a trusted proxy, no slot is needed.
+        """
         if self.proxies.holder_of(peer) != PROXIES:
             yield True
         elif slot := self.forwarded.take(client, cut):

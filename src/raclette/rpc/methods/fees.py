@@ -1,7 +1,13 @@
 """RPC methods for fees: gas price, priority fee and fee history.
 
-A *tip* is EIP-1559's priority fee. Two helpers predict the base fee: `terms_after` gives that of the next block, and
-`lasting_fee` what it would be after two full blocks.
+Under EIP-1559 a transaction pays, for each unit of gas, its block's *base fee* plus a *tip* (the priority fee). Wallets
+use these methods to choose what to offer. The base fee may rise while a transaction waits, so there are two forecasts:
+
+- `terms_after(ledger, header)` gives the base fee and gas limit of the block after `header`.
+- `lasting_fee` gives the base fee after two more full blocks. Suggested prices use this one.
+
+A *ledger* is the chain's state machine. If it `has_accounts`, its transactions are Ethereum's, whose price depends on
+the base fee. Other ledgers' transactions offer a fixed `fee`. The handlers' docstrings are published as documentation.
 """
 
 import asyncio
@@ -22,13 +28,14 @@ from raclette.rpc.render import BLOB_BASE_FEE, gas_used, price_paid
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter, Reads
 from raclette.rpc.tips import TIPS_PER_TURN, tip_of
 
-# In a mempool fuller than this, the suggested tip outbids the cheapest of the best TOP_TRANSACTIONS.
+# The mempool is *busy* above this percentage of its capacity. The suggested tip then outbids, by 1 wei, the last of the
+# TOP_TRANSACTIONS that a block would take first.
 BUSY_PERCENT = 50
 TOP_TRANSACTIONS = 200
 # Blocks whose tips stay in memory.
 TIPS_KEPT_MAX = 256
 
-# (priority fee in wei per gas, gas used at it), cheapest first.
+# One block's pairs of (tip in wei per gas, total gas of the transactions that paid it), cheapest first.
 _Tips = list[tuple[int, int]]
 
 
@@ -41,7 +48,7 @@ def suggested_tip(view: NodeView) -> int:
     if not best:
         return view.usual_tip
     base_fee = terms_after(view.ledger, view.head).base_fee
-    # With Ethereum transactions (`has_accounts`), the price depends on the base fee.
+    # `detail` is the decoded Ethereum transaction, and `price` what it would pay per gas at this base fee.
     price = best[-1].detail.price(base_fee) if has_accounts(view.ledger) else best[-1].fee
     return int(max(0, price - base_fee)) + 1
 
@@ -57,7 +64,10 @@ def gas_price(context: Context) -> str:
 
 
 def fees_with_defaults(view: NodeView, fields: Mapping[str, Any]) -> tuple[int, int]:
-    """Return (priority fee, max fee) of a transaction object, with defaults for missing fields."""
+    """Return (tip, max fee) in wei per gas for a request's parsed transaction, suggesting whichever is missing.
+
+    A legacy `gasPrice` counts as both. A suggested tip never exceeds the caller's max fee.
+    """
     price = fields.get("gasPrice")
     if price is not None:
         return price, price
@@ -93,6 +103,7 @@ class FeeHistory:
         view, limits = context.view, context.limits
         if count == 0:
             return {"oldestBlock": "0x0", "baseFeePerGas": [], "gasUsedRatio": []}
+        # Percentiles ("reward" in the answer) need each block's body and receipts, so they have their own limit.
         count = min(count, limits.reward_history_max if percentiles else limits.fee_history_max)
         last = require_header(view, newest)
         headers, next_base_fee = await _last_headers(view, last, count), terms_after(view.ledger, last).base_fee
@@ -112,6 +123,8 @@ class FeeHistory:
         return history
 
     async def _tips_of(self, context: Context, header: Header) -> _Tips:
+        """Return a block's tips. A block whose body the node lacks counts as empty."""
+
         async def make() -> _Tips:
             block = context.view.block(header.hash)
             return [] if block is None else await _read_tips(context, block)
@@ -123,7 +136,7 @@ async def _last_headers(view: NodeView, last: Header, count: int) -> list[Header
     """Return up to `count` headers ending with `last`, oldest first. Blocks below `view.first` are pruned."""
     headers = [last]
     while len(headers) < count and headers[-1].number > view.first:
-        await asyncio.sleep(0)
+        await asyncio.sleep(0)  # lets the node's other tasks run during a long walk
         parent = view.header(headers[-1].parent_hash)
         if parent is None:
             break
@@ -137,7 +150,9 @@ async def _read_tips(context: Context, block: Block) -> _Tips:
     receipts = await context.lookup.receipts(view, block)
     base_fee = block.header.base_fee
     is_ethereum = has_accounts(view.ledger)
-    executed = in_memory(view, block)  # has the decoded transactions, if the chain still holds them
+    # Decoding is slow, so use the decoded transactions if the chain still holds them (else None). Failing that,
+    # `tip_of` reads an Ethereum transaction's fee fields without recovering its sender. Other ledgers must decode.
+    executed = in_memory(view, block)
     gas_by_tip: dict[int, int] = defaultdict(int)
     for i, raw in enumerate(block.transactions):
         if executed is not None:
@@ -152,7 +167,10 @@ async def _read_tips(context: Context, block: Block) -> _Tips:
 
 
 def pick_percentiles(tips: _Tips, percentiles: tuple[float, ...]) -> list[int]:
-    """Return the tip at each gas percentile; zeros for an empty block."""
+    """Return the tip at each of the ascending `percentiles` of the block's gas; zeros for an empty block.
+
+    With 30 gas at tip 1 and 70 gas at tip 5, percentiles up to 30 give 1, and higher ones give 5.
+    """
     if not tips:
         return [0] * len(percentiles)
     total = sum(gas for _, gas in tips)

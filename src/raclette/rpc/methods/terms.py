@@ -1,10 +1,16 @@
 """RPC methods for changes of the validator set. They never sign, because RPC has no authentication.
 
-The wallet and the command line also use the `describe_*` functions. The concepts are those of `protocols.terms`:
+Operators read the set with `raclette_terms`, verify its history from genesis with `raclette_borders`, and submit
+what they have signed elsewhere with `raclette_approve` or `raclette_withdraw`. The handlers' docstrings are published;
+that of `terms` explains the JSON keys. The wallet and the command line also use the `describe_*` functions.
+
+The concepts are those of `protocols.terms`:
 
 - A *term* is the period of one validator set. Its *record* has the validators, their weights (*seats*), the protocol's
   parameters and a version number of the consensus *rules*.
-- A *border* is a term's last block with its proof. That block is the `base` of the next term.
+- A *certificate* is a quorum's signed proof that a block is final. Not every final block has its own.
+- A *border* is a term's last block with its proof and the next record. That block is the `base` of the next term.
+- `Terms`, called `history` here, has the `current` term and all `borders`; `borders[n]` ends term n.
 - A *proposal* is a record for the next term with its signed approvals. Its *shortfall* says what it still needs.
 - A *reset* is a change that operators make without approvals, after the quorum was lost.
 - A *silent* validator does not sign, for example after losing its stored votes. A record can *renew* it, so that it
@@ -33,6 +39,7 @@ if TYPE_CHECKING:  # a development chain loads no protocol
 BORDER_BYTES_MAX = 256 * 1_024
 # How many final blocks `_last_certified` searches for a certificate before it falls back to the term's base.
 UNCERTIFIED_MAX = 256
+# Length to which `reset_id` shortens its hash.
 RESET_ID_BYTES = 16
 
 
@@ -41,7 +48,7 @@ def no_terms(name: str) -> Refused:
     from raclette.protocols import known_protocol
 
     protocol = known_protocol(name)
-    if protocol is None:
+    if protocol is None:  # as on a development chain
         advice = "one process makes every block; `raclette up` starts a network with validators"
     elif protocol.enrolls:  # votes are weighted by stake
         advice = "nodes vote with stake: `raclette node enroll` gives a node an account's vote, and --leave ends it"
@@ -55,13 +62,14 @@ def no_terms(name: str) -> Refused:
 
 
 def describe_record(term: "Term", record: "TermRecord", silent: Collection[bytes] = ()) -> dict[str, Any]:
-    """Return a record as JSON data, with its quorum under the protocol of `term`.
+    """Return `record`, which is that of `term` or is proposed to follow it, as JSON data.
 
-    The `silent` validators count as offline, unless the record renews them.
+    "seats" is the total weight, and "quorum" the weight that decides. "may_be_offline" is how many more validators can
+    fail, heaviest first, with a quorum left. The `silent` ones count as offline already, unless the record renews them.
     """
     renewed = term.renewed(record)
     absent = [node_id for node_id in record.validators if node_id in silent and node_id not in renewed]
-    committee = term.committee_of(record)
+    committee = term.committee_of(record)  # applies the protocol's quorum rule to the record's weights
     return {
         "term": record.number,
         "validators": [{"id": hex_data(node_id), "weight": weight} for node_id, weight in record.seats.items()],
@@ -87,7 +95,10 @@ def describe_resets(borders: "Sequence[Border]") -> list[dict[str, Any]]:
 def describe_term(
     terms: "Terms", proposals: "Sequence[Proposal]", certified: Header, silent: Collection[bytes]
 ) -> dict[str, Any]:
-    """Return the current term and its open proposals as JSON data. `certified` is a recent final block."""
+    """Return the current term and its open proposals as JSON data.
+
+    `certified` is the final block that "trust" offers as a checkpoint to joining nodes.
+    """
     term = terms.current
     return describe_record(term, term.record, silent) | {
         "above": term.base.number,
@@ -116,10 +127,10 @@ def summarise_term(view: NodeView) -> dict[str, Any] | None:
     return {
         "number": term.number,
         "role": facts.role,
-        "active": facts.is_active,
+        "active": facts.is_active,  # false if node.toml tells the node only to follow the chain
         "validators": term.committee.size,
         **{key: figures[key] for key in ("seats", "quorum", "may_be_offline", "silent")},
-        "unlinked": len(facts.unlinked),
+        "unlinked": len(facts.unlinked),  # validators to which this one has no connection
         "proposals": len(proposals),
         "waiting": [shortfall for _, shortfall in proposals if shortfall],
     }
@@ -153,7 +164,8 @@ def _last_certified(view: NodeView, base: Header) -> Header:
 def _nodes_with_full_history(view: NodeView) -> list[bytes]:
     """Return the ids of the nodes, among this one and its peers, that have block 1.
 
-    `first` is a node's oldest unpruned block. A node at height 0 counts only while this node is at height 0 too.
+    `first` is a node's oldest unpruned block. A node at height 0 has pruned nothing, but has no block 1 either. It
+    counts only while this node is at height 0 too, when there is no history to keep.
     """
     head = view.head.number
     nodes = [(view.node_id, view.first, head), *((peer.node_id, peer.first, peer.height) for peer in view.peers())]
@@ -178,8 +190,9 @@ def terms(context: Context) -> dict[str, Any]:
     history, proposals = _require_terms(view), view.proposals()
     base, host = history.current.base, context.backend.host_info()
     recent = _last_certified(view, base)
-    # Choose the block that is offered as `trust`. A node that joins from a snapshot gets only the latest headers, but
-    # every border. So on a long chain, offer the last border, whose hash also covers all earlier terms.
+    # `certified` is offered as `trust`, so a joining node must be able to find it. One that joins from a snapshot gets
+    # only the last `snapshot_headers` headers, but every border. So on a longer chain, offer the last border's block,
+    # whose hash also covers all earlier terms. "proof" has `recent` in either case.
     certified = base if view.finalized.number > RETENTION.snapshot_headers else recent
     this_node = {
         "node_id": view.node_id.hex(),
@@ -240,11 +253,12 @@ async def withdraw(context: Context, data: bytes) -> str:
 
 
 async def _submit(context: Context, data: bytes, *, is_withdrawal: bool) -> str:
+    """Hand one encoded approval or withdrawal to the node, which verifies and stores it; return the record's hash."""
     from raclette.protocols.terms import Approvals
 
     _require_terms(context.view)
     try:
-        approvals = Approvals.decode(data)
+        approvals = Approvals.decode(data)  # a record with at least one entry in `signed`
     except DecodeError as error:
         raise invalid_parameters(f"invalid argument 0: {error}") from None
     if len(approvals.signed) > 1:  # each costs a signature check on the event loop

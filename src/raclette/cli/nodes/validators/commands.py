@@ -1,8 +1,17 @@
 """Command `raclette validators` and its subcommands, which show and change the validator set.
 
-A *term* is the period of one validator set. A change is a *proposal* for the next term, and takes effect once a quorum
-has signed approvals of it. `signing.py` and `reset.py` do the work. The commands import them lazily, so that printing
-help stays fast. `@signs` makes a command wait until its node has caught up with the chain.
+A *term* is the period of one validator set; its *record* lists the validators, their weights (*seats*) and the
+protocol's parameters. To change these, operators sign approvals of a *proposal*, a record for the next term, with their
+nodes' keys. It takes effect once a quorum has approved it.
+
+This file parses the arguments; the commands' docstrings are their help.
+
+- `add`, `remove` and `replace` are shorthands that call `change` as a plain function.
+- `change`, `renew`, `approve` and `withdraw` use `Signing`, which reads the current term, asks for confirmation, signs,
+  submits and prints the outcome. `@signs` signs nothing: it makes a command wait until its node has caught up.
+- `reset` writes into a stopped node's database, so it has neither `@signs` nor --rpc.
+
+`@one_line_errors` turns expected errors into a message and an exit code. Imports are lazy to keep the help fast.
 """
 
 import os
@@ -40,17 +49,18 @@ def validators(config: Config = None, rpc: Rpc = None, json: bool = Json) -> Non
     from raclette.cli.shared_options import DEFAULT_RPC
     from raclette.wallet.terms import ask_terms, reading_terms
 
+    # `at_node(url, work)` connects, runs the coroutine `work(client)`, and returns its result.
     if config is None:
         terms_json = at_node(rpc or os.environ.get("RACLETTE_RPC") or DEFAULT_RPC, ask_terms)
     else:
         settings = load_settings(config)
         standing = at_node(rpc or rpc_of(settings), reader_of(settings).read)  # the verified terms and proposals
-        terms_json = standing.described()
-        # Warn if this node is or would become a validator, although its settings say `active = false`.
+        terms_json = standing.described()  # as JSON data, which `term_lines` prints like the node's own answer
+        # Warn if this node is or would become a validator, although `active = false` keeps it from voting.
         if is_inactive_member(settings, standing.terms.current.record, *(one.record for one in standing.proposals)):
             say(f"warning: {INACTIVE}", to=errors)
     with reading_terms():  # reports a malformed answer as the node's fault
-        terms_json.pop("proof", None)
+        terms_json.pop("proof", None)  # encoded headers and signatures, which only serve verification
         lines = list(term_lines(terms_json))
     if json:
         print_json(terms_json | {"verified": config is not None})
@@ -108,7 +118,7 @@ def replace(
         raise ConfigError(
             f"{len(ids)} node id{'s' * (len(ids) > 1)} given, but the ids must come in pairs of OLD and NEW"
         )
-    pairs = [f"{old}={new}" for old, new in zip(ids[::2], ids[1::2], strict=True)]
+    pairs = [f"{old}={new}" for old, new in zip(ids[::2], ids[1::2], strict=True)]  # the syntax of --replace
     change(replace=pairs, config=config, rpc=rpc, yes=yes, wait=wait, json=json)
 
 
@@ -146,6 +156,7 @@ def change(
     if not (add or remove or replace or put or rules):
         raise ConfigError("nothing to change; accepted: --add, --remove, --replace, --set or --rules")
     pairs = [(parse_id(old), parse_id(new)) for old, _, new in (pair.partition("=") for pair in replace or ())]
+    # In order: weights by node id (None if not given), ids to remove, (old, new) ids, parameters of --set, rules.
     wanted = Change(parse_seats(add or ()), [*map(parse_id, remove or ())], pairs, parse_settings(put or ()), rules)
     Signing(config, rpc, yes, wait, json).change(wanted)
 
@@ -176,6 +187,9 @@ def renew(
     from raclette.cli.nodes.validators.renewals import parse_renewal
     from raclette.cli.nodes.validators.signing import Signing
 
+    # A validator that has lost its stored votes (its "voting record") stops signing, since it could contradict them.
+    # In a new term it has no earlier votes. The codes are sorted into one parameter, so that all operators approve the
+    # same proposal, in whatever order they type them.
     wanted = Change(parameters={"renewal": parse_renewal(codes)})
     Signing(config, rpc, yes, wait, json).change(wanted)
 
@@ -254,4 +268,5 @@ def reset(
             "give either the ids of all new validators, or --same to keep the current ones, or --file with the file "
             "that this command wrote on another node"
         )
+    # --same needs no argument of its own: without seats and without a file, the validators stay as they are.
     reset_node(load_settings(config), parse_seats(ids or ()), file, yes=yes, json=json)
