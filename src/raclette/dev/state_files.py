@@ -1,10 +1,16 @@
-"""State files: all accounts as JSON in the form of a genesis `alloc`, without blocks. Anvil can read them.
+"""Saves and loads a development chain's accounts, without blocks, as JSON that Foundry's node Anvil can read too.
 
     {"format": 1, "time": 1765000000, "accounts": {"0x…": {"balance": "0x…", "nonce": 1, "code": "0x…", …}}}
 
 They serve `raclette dev --state`, `anvil_dumpState` and `anvil_loadState`. Files of other programs are read too, but
-never overwritten. A fork of a remote chain (`dev.origin` is set) writes format 2, which has its `genesis` and only the
-local changes. There, a slot with the value zero is one that was cleared locally.
+never overwritten. Accounts have the form of a genesis file's `alloc`. There are two formats:
+
+1. An ordinary chain saves whole accounts. Loading one replaces all its storage.
+2. A *fork*, which continues a remote chain (`dev.origin`) from one of its blocks, saves only the local changes, and its
+   `genesis`, which names that block. A slot with the value zero was cleared locally; unlisted slots stay on loading.
+
+`write` and `read` make and parse the text, and touch no file. `restore` applies it to the chain's state, a flat map of
+bytes in which an address is the key of its account's record, and each storage slot has a key of its own.
 """
 
 import gzip
@@ -52,9 +58,9 @@ class Saved(NamedTuple):
 
 
 def write(dev: DevChain) -> str:
-    """Return the head's state, including direct edits, as JSON text."""
-    storages: dict[bytes, dict[str, str]] = {}
-    records: dict[bytes, bytes] = {}
+    """Return the current state as JSON text, including edits made without a transaction, such as a set balance."""
+    storages: dict[bytes, dict[str, str]] = {}  # address -> slot -> value, the last two in hex
+    records: dict[bytes, bytes] = {}  # address -> encoded account
     for key, value in sorted(dev.entries()):
         if is_slot(key):
             word = rlp.as_bytes(rlp.decode(value)).rjust(32, b"\0")
@@ -81,7 +87,7 @@ def write(dev: DevChain) -> str:
             fields["node"] = "0x" + nodes[address].hex()
         accounts[checksum_address(address)] = fields
     if dev.origin is None:
-        # A new chain funds these accounts, so emptied ones must be listed.
+        # A new chain starts with these accounts. List the deleted ones as empty, or they would return after loading.
         for address in map(parse_address, (*dev.genesis.alloc, *common_contracts())):
             if address not in records:
                 accounts[checksum_address(address)] = {"balance": "0x0", "nonce": 0, "code": "0x", "storage": {}}
@@ -99,8 +105,8 @@ def fingerprint(state: Path) -> str:
 def safe_save_path(state: Path, initial_fingerprint: str | None = None) -> Path:
     """Return the path to save to, so that nobody else's data is overwritten.
 
-    That is `state`, unless another program wrote that file, or it no longer has its `initial_fingerprint`. A number is
-    then added to the name.
+    That is `state`, unless another program wrote that file, or it no longer has its `initial_fingerprint` (None skips
+    this check). Then state-1.json, state-2.json and so on are tried by the same rule.
     """
     path, number = state, 0
     while path.exists() and not (_is_own(path) and initial_fingerprint in (None, fingerprint(path))):
@@ -150,7 +156,7 @@ def dump(dev: DevChain) -> bytes:
 
 def load(packed: bytes, dev: DevChain) -> None:
     """Replace the accounts that a dump contains; others stay. Raises ConfigError."""
-    restore(read(unpack(packed)), dev)
+    restore(read(unpack(packed)), dev)  # `unpack` accepts plain text, gzip and hex
 
 
 def restore(saved: Saved, dev: DevChain) -> None:
@@ -160,7 +166,7 @@ def restore(saved: Saved, dev: DevChain) -> None:
     if saved.genesis is None:  # the file has whole accounts, so their old slots are deleted
         entries |= _deletions(saved.accounts)
         old_slots = [key for address in filter(is_account_key, entries) for key in dev.state.keys(slots_of(address))]
-        entries = dict.fromkeys(old_slots) | entries
+        entries = dict.fromkeys(old_slots) | entries  # the file's slots override these deletions
     else:
         fork_block = fork_block_of(saved.genesis)
         if fork_block is None or dev.origin is None or fork_block.hash != dev.origin.fork_block.hash:
@@ -169,22 +175,24 @@ def restore(saved: Saved, dev: DevChain) -> None:
                 "the same block (--fork URL --fork-block NUMBER)"
             )
         # A contract may have storage on the remote chain even if the file lists none.
+        # So set the record's storage flag for every account with code.
         for address, record in [(key, value) for key, value in entries.items() if is_account_key(key) and value]:
             account = decode_account(record)
             entries[address] = encode_account(account, has_storage=account.code_hash != EMPTY_CODE_HASH)
         entries |= _deletions(saved.accounts)
     dev.put(entries)
-    if saved.time is not None and saved.time > dev.clock.now():
+    if saved.time is not None and saved.time > dev.clock.now():  # the clock never moves back
         dev.move_clock(saved.time - dev.clock.now())
 
 
 def _deletions(accounts: Mapping[str, Any]) -> dict[bytes, None]:
-    """Return deletions for the zero slots and empty accounts of a state."""
+    """Map to None the state keys of zero slots, and of accounts without code, balance and nonce."""
     deletions: dict[bytes, None] = {}
     for address_text, entry in accounts.items():
         address, storage = parse_address(address_text), entry.get("storage") or {}
         deletions |= {slot_key(address, int(slot, 16)): None for slot, word in storage.items() if not int(word, 16)}
         has_code = entry.get("code") not in (None, "", "0x")
+        # `quantity` parses a decimal or hex number; its second argument only labels errors.
         if not (
             has_code or quantity(entry.get("balance", 0), address_text) or quantity(entry.get("nonce", 0), address_text)
         ):

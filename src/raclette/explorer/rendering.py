@@ -1,7 +1,8 @@
 """HTML rendering of explorer pages, with template filters and static files. Templates escape all user input.
 
 A handler in `pages` returns a `PageContent`, and `routes` passes it to `Renderer.draw`. Templates call the
-formatting functions as Jinja filters.
+formatting functions as Jinja filters, under the names that `Renderer` gives them: `{{ block.hash | ends }}` calls
+`abbreviate`. Search the templates before you rename a filter or a global.
 """
 
 import re
@@ -26,7 +27,7 @@ from raclette.primitives.spelling import text_in
 from raclette.store.times import ISO_UTC, format_time
 
 _CONTENT_TYPES = {"css": "text/css; charset=utf-8", "js": "text/javascript; charset=utf-8", "svg": "image/svg+xml"}
-# The font of the wallet page.
+# The explorer shares the wallet page's font. The path is relative to the package `raclette`.
 _FONT = "webapp/static/vendor/fontsource-variable-inter-5.3.2/files/inter-latin-wght-normal.woff2"
 # Hex digits shown at the start of an abbreviated hash.
 _LEADING_HEX_DIGITS = 6
@@ -47,11 +48,11 @@ _BIDI_CONTROLS = re.compile("[\u202a-\u202e\u2066-\u2069]")
 
 @dataclass(frozen=True, slots=True)
 class PageContent:
-    """A handler's result: a template with its values, or else a redirect or a download."""
+    """A handler's result: a `download` if that is set, else a redirect if `moved` is set, else a page."""
 
-    template: str
+    template: str  # the template's file name; "" for a download or redirect
     title: str = ""
-    values: Mapping[str, Any] = field(default_factory=dict)
+    values: Mapping[str, Any] = field(default_factory=dict)  # the template's variables, besides those of `draw`
     status: int = 200
     # The target of a redirect, relative to the explorer's root. "" is the front page.
     moved: str | None = None
@@ -62,8 +63,8 @@ class PageContent:
 
 
 def _navigation(ledger: Ledger) -> tuple[tuple[str, str], ...]:
-    """Return the navigation bar's entries (path, label)."""
-    traits = traits_of(ledger.name)
+    """Return the navigation bar's entries (path, label), which depend on the `ledger`, the chain's state machine."""
+    traits = traits_of(ledger.name)  # `traits.pages` are the entries that only this kind of ledger has
     contracts = (("/tokens", "Tokens"), ("/contracts", "Contracts")) if CONTRACTS in capabilities_of(ledger) else ()
     chain = (("", "Overview"), ("/blocks", "Blocks"), ("/txs", "Transactions"))
     permissions = (("/permissions", "Permissions"),) if permissions_of(ledger) else ()
@@ -90,6 +91,7 @@ def _load_static_files() -> dict[str, File]:
     return static_files
 
 
+# Read once, at import. A key such as "style-1a2b3c4d.css" changes with the content, so no browser uses a stale copy.
 FILES = _load_static_files()
 
 
@@ -117,7 +119,7 @@ class Renderer:
     def __init__(self, path: str) -> None:
         self._path = path
         self._environment = make_environment()
-        # Templates refer to a static file by its name without the hash or version.
+        # Templates get a static file's URL by its bare stem, as in `files.style`, so stems must be unique.
         names = {name.rsplit("-", 1)[0]: name for name in FILES}
         self._environment.globals |= {
             "base": path,
@@ -128,21 +130,21 @@ class Renderer:
             "scaled": scaled,
             "count": count,
             "ends": abbreviate,
-            "bytes": lambda text: bytes.fromhex(text[2:]),
+            "bytes": lambda text: bytes.fromhex(text[2:]),  # from 0x-hex
             "hex": lambda data: f"0x{data.hex()}",
-            "text": text_in,
+            "text": text_in,  # bytes as text, or "" if they do not look like text
             "address": checksum_address,
             "clock": format_timestamp,
             "machine_time": _machine_time,
             "span": format_duration,
             "hue": hue,
-            "identicon": identicon,
+            "identicon": identicon,  # the SVG shapes of an address's avatar
             "chance": chance,
             "percent": percent,
         }
 
     def compile(self) -> None:
-        """Compile all templates (about 10 milliseconds each). Safe to call from any thread."""
+        """Cache all templates, so that no request has to compile one (about 10 ms). Safe to call from any thread."""
         for name in self._environment.list_templates():
             self._environment.get_template(name)
 
@@ -153,6 +155,7 @@ class Renderer:
     def draw(self, content: PageContent, reader: Reader) -> bytes:
         """Render a page as HTML, with characters that change the text direction as visible escapes."""
         template = self._environment.get_template(content.template)
+        # Templates query the chain through this request's `reader`, and through `view`, the node's read interface.
         page = {"title": content.title, "reader": reader, "view": reader.view, "now": int(time.time())}
         html = template.render(**page, **content.values)
         return _BIDI_CONTROLS.sub(lambda match: f"\\u{ord(match[0]):04x}", html).encode()
@@ -164,7 +167,11 @@ def format_coins(wei: int) -> str:
 
 
 def scaled(number: int, decimals: int, *, exact: bool = True) -> str:
-    """Format a fixed-point number. Unless `exact`, round it half up, and prefix "≈" if that changes its value."""
+    """Format `number` / 10**`decimals`. Unless `exact`, round it half up, and prefix "≈" if that changes its value.
+
+    With 6 decimals, 1_234_567 is rounded to "≈1.2346", and 12_345 to "≈0.01235".
+    """
+    # The `min` counts all decimals of an amount from 1 up, but only the significant digits of a smaller one.
     dropped_digits = 0 if exact else max(0, min(decimals, len(str(number))) - _ROUNDED_DIGITS)
     step = 10**dropped_digits
     rounded = (number + step // 2) // step * step
@@ -181,7 +188,7 @@ def count(number: float) -> str:
 def abbreviate(data: bytes) -> str:
     """Abbreviate a hash, or an address (20 bytes), to its first six and last four digits."""
     text = checksum_address(data)[2:] if len(data) == 20 else data.hex()
-    return f"0x{text[:_LEADING_HEX_DIGITS]}…{text[-_LEADING_HEX_DIGITS // 2 - 1 :]}"
+    return f"0x{text[:_LEADING_HEX_DIGITS]}…{text[-_LEADING_HEX_DIGITS // 2 - 1 :]}"  # the last index is -4
 
 
 def _machine_time(timestamp: int) -> str:
@@ -195,7 +202,7 @@ def format_timestamp(timestamp: int) -> str:
 
 
 def format_duration(seconds: float) -> str:
-    """Format a duration in its largest unit."""
+    """Format a duration in its largest unit, rounded down: 119 is "1 minute". Below a second, show tenths."""
     if 0 < seconds < 0.1:
         return "under 0.1 seconds"
     size, unit = next((each for each in _TIME_UNITS if seconds >= each[0]), _TIME_UNITS[-1])
@@ -209,7 +216,7 @@ def hue(data: bytes, pair_index: int = 0) -> int:
 
 
 def percent(share: float) -> str:
-    """Format a percentage with at most two decimals."""
+    """Format `share`, which is already in percent (50 is a half), with at most two decimals."""
     return "under 0.01 %" if 0 < share < 0.01 else f"{round(share, 2):g} %"
 
 

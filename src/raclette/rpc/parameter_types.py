@@ -2,7 +2,12 @@
 
 Source: EIP-1474 (quantities and data), EIP-1898 (blocks by object).
 
-Each RPC method declares its parameters with a `Kind`; the common ones are at the end of this file.
+Each RPC method declares its parameters with a `Kind`; the common ones are at the end of this file. Its parser turns the
+client's decoded JSON into the handler's argument. Ethereum has two hex encodings:
+
+- *data* is bytes, with two digits each: "0x0400", or "0x" for none.
+- a *quantity* is an integer without leading zeros: "0x400", or "0x0". `read_quantity` accepts only this form;
+  `read_field` also accepts "", and `read_count` a JSON number.
 """
 
 import re
@@ -16,9 +21,9 @@ from raclette.chain.transaction import SignedAuthorization
 
 UINT64_MAX = 2**64 - 1
 UINT256_MAX = 2**256 - 1
-# More than any fork allows in a transaction.
+# Limit on the length of `blobVersionedHashes`. It only bounds parsing: every hard fork allows fewer in a transaction.
 BLOBS_MAX = 128
-TAGS = ("earliest", "latest", "pending", "safe", "finalized")
+TAGS = ("earliest", "latest", "pending", "safe", "finalized")  # the names that clients may give for a block
 _HEX = re.compile(r"[0-9a-fA-F]*")
 
 
@@ -34,34 +39,34 @@ class Kind:
 
 @dataclass(frozen=True, slots=True)
 class BlockRef:
-    """A block reference: exactly one of tag, number, hash, or the block built for `pending` (`made`).
-
-    With `canonical`, the block with that hash must be on the canonical chain.
-    """
+    """A reference to a block. Exactly one of `tag`, `number`, `hash` and `made` is set."""
 
     tag: str | None = None
     number: int | None = None
     hash: bytes | None = None
-    canonical: bool = False
+    canonical: bool = False  # with `hash`: the block must be on the canonical chain
+    # A tentative next block, built from the mempool. No parser sets it: `rpc.table` substitutes it for PENDING.
     made: Block | None = None
 
 
 LATEST = BlockRef(tag="latest")
 PENDING = BlockRef(tag="pending")
-# For estimates that name no block: whichever block comes next.
+# The default of gas estimates: at any position in the next block. It is not in TAGS, so clients cannot send it.
 NEXT = BlockRef(tag="next")
 
 
 def read_object(value: Any, names: Collection[str]) -> dict[str, Any]:
     """Return the fields `names` of an object. As in geth, keys match in any letter case, and the last match counts.
 
-    Also corrects the spelling in `value`, so that a forwarded request means the same to any node. Raises ValueError.
+    Other keys are ignored. This changes `value` in place, for example "GASPRICE" to "gasPrice", so that the request
+    means the same to any node to which it is forwarded. Raises ValueError.
     """
     if not isinstance(value, dict):
         raise ValueError("not an object")
     if unknown_keys := [key for key in value if key not in names]:
         spellings = {_folded(name): name for name in names}
         if any(_folded(key) in spellings for key in unknown_keys):
+            # Rewrite the correctly spelt keys too, in their order, so that the last duplicate wins.
             for key, item in list(value.items()):
                 if name := spellings.get(_folded(key)):
                     del value[key]
@@ -95,7 +100,7 @@ def read_data(value: Any) -> bytes:
 
 
 def read_quantity(value: Any, high: int = UINT256_MAX) -> int:
-    """Parse an unsigned hex integer without leading zeros."""
+    """Parse a quantity of at most `high`, which the error message assumes to be 2**n - 1."""
     if not isinstance(value, str):
         raise ValueError("non-string where a hex quantity is expected")
     if value[:2] not in ("0x", "0X"):
@@ -114,7 +119,7 @@ def read_quantity(value: Any, high: int = UINT256_MAX) -> int:
 
 
 def read_sized(size: int, what: str) -> Callable[[Any], bytes]:
-    """Return a parser of exactly `size` bytes."""
+    """Return a parser of exactly `size` bytes. Its error names the value as `what`, and counts hex digits."""
 
     def read(value: Any) -> bytes:
         data = read_data(value)
@@ -145,7 +150,7 @@ def read_count(value: Any) -> int:
 
 def read_block(value: Any) -> BlockRef:
     """Parse a block tag, number, hash or EIP-1898 object."""
-    if type(value) is int and value >= 0:  # as on Anvil and Hardhat
+    if type(value) is int and value >= 0:  # the development nodes Anvil and Hardhat accept plain numbers too
         value = hex(value)
     if isinstance(value, dict):
         return _read_block_object(value)
@@ -210,6 +215,7 @@ def read_list(read: Callable[[Any], Any], max_items: int) -> Callable[[Any], lis
     return read_all
 
 
+# The scalar fields of a transaction object (a *call*), as `eth_call` takes it. `read_call` parses the three arrays.
 _CALL_READERS: dict[str, Callable[[Any], Any]] = {
     "from": read_address,
     "to": read_address,
@@ -237,7 +243,7 @@ def read_call(value: Any) -> dict[str, Any]:
                 call[name] = read(value[name])
             except ValueError as error:
                 raise ValueError(f"{name}: {error}") from None
-    if "data" in call:
+    if "data" in call:  # the older name of `input`
         data = call.pop("data")
         if call.setdefault("input", data) != data:
             raise ValueError('both "data" and "input" are set and not equal. Please use "input"')
@@ -255,7 +261,7 @@ def read_call(value: Any) -> dict[str, Any]:
 def _read_access_list(value: Any) -> tuple[tuple[bytes, tuple[bytes, ...]], ...]:
     if not isinstance(value, list):
         raise ValueError("accessList: not an array")
-    entries = []
+    entries = []  # (address, storage slots), as in EIP-2930
     for item in value:
         fields = read_object(item, ("address", "storageKeys")) if isinstance(item, dict) else {}
         if not isinstance(fields.get("storageKeys"), list):
@@ -268,6 +274,7 @@ def _read_access_list(value: Any) -> tuple[tuple[bytes, tuple[bytes, ...]], ...]
 def _read_authorizations(value: Any) -> tuple[SignedAuthorization, ...]:
     if not isinstance(value, list) or not all(isinstance(item, dict) for item in value):
         raise ValueError("authorizationList: not an array of {chainId, address, nonce, yParity, r, s}")
+    # An authorization (EIP-7702) delegates an account to a contract's code. Keep `SignedAuthorization`'s field order.
     numbers = ("nonce", "yParity", "r", "s")
     items = (read_object(item, ("chainId", "address", *numbers)) for item in value)
     return tuple(
@@ -280,6 +287,7 @@ def _read_authorizations(value: Any) -> tuple[SignedAuthorization, ...]:
     )
 
 
+# Example values for the reference page.
 _ADDRESS = "0x8ba1f109551bd432803012645ac136ddd64dba72"
 _HASH = "0x" + "c1" * 32
 

@@ -1,6 +1,12 @@
 """eth-tester backend that replaces PyEVMBackend, with its accounts and fees: `EthereumTester(RacletteBackend())`.
 
-eth-tester keeps filters and pending transactions and validates all values; this backend provides the chain.
+eth-tester is web3.py's test chain. It keeps filters and pending transactions and validates all values; this backend
+provides the chain. Most methods make a JSON-RPC request, and `shapes` converts the answer to eth-tester's format, with
+snake_case names, integers and bytes. One chain is reached through three layers, each wrapping the next:
+
+- `chain`: Raclette's API for tests, used to mine and to edit accounts.
+- `_silent`: RPC without a server. `request` takes JSON parameters, `ask` parsed ones, and `run` awaits a coroutine.
+- `_dev`: the development chain itself, with its blocks and snapshots.
 """
 
 from collections.abc import Mapping
@@ -28,17 +34,19 @@ CHAIN_ID = 131_277_322_940_537
 ACCOUNTS, BALANCE = 10, 1_000_000 * ETHER
 # PyEVMBackend's derivation path for the accounts of a mnemonic. It is one level shorter than that of wallets.
 _PATH = "m/44'/60'/0'"
-# Default fee in wei per gas.
+# Default priority fee (tip) in wei per gas; also the maximum fee of a transaction that names no fee at all.
 FEE = 10**9
 ZERO_ADDRESS = bytes(20)
 # The selector of Solidity's `Error(string)`.
 _ERROR_SELECTOR = b"\x08\xc3\x79\xa0"
 
-Fields = Mapping[str, Any]
+Fields = Mapping[str, Any]  # a transaction, an account or settings, in eth-tester's format
 
 
 class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
     """eth-tester's backend interface over a `raclette.testing.Chain`."""
+
+    # The base class dictates the methods' signatures, including parameters that are unused here.
 
     def __init__(
         self,
@@ -62,8 +70,9 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         )
         self.chain.unmanage()  # no automatic restore after each test: eth-tester has snapshots of its own
         self._silent = self.chain.silent  # the `InProcessChain`, which handles RPC requests without a server
-        self._silent.request("evm_setAutomine", [False])
-        self._keys: dict[bytes, AccountKey] = {}
+        self._silent.request("evm_setAutomine", [False])  # eth-tester decides when to mine
+        self._keys: dict[bytes, AccountKey] = {}  # the accounts that `send_transaction` can sign for, by address
+        # Only the size of `state` matters here: a custom address in it gets no key until `add_account`.
         for key in _make_keys(len(state), mnemonic, hd_path):
             self.add_account(key.secret)
         for address, account in state.items():
@@ -111,6 +120,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
 
     def revert_to_snapshot(self, snapshot: int) -> None:
         """Revert to a snapshot, which stays valid."""
+        # `revert` drops later snapshots. It returns the removed blocks, or None for an unknown snapshot.
         self._silent.backend.publish_reverted(self._dev.revert(snapshot) or ())
 
     def reset_to_genesis(self) -> None:
@@ -120,12 +130,13 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
 
     def time_travel(self, to_timestamp: int) -> None:
         """Mine a block one second before `to_timestamp`."""
-        self.chain.time = checked_int("time", to_timestamp) - 1
+        # This leaves `to_timestamp` itself free for the next block.
+        self.chain.time = checked_int("time", to_timestamp) - 1  # the setter mines
 
     def mine_blocks(self, num_blocks: int = 1, coinbase: bytes = ZERO_ADDRESS) -> tuple[bytes, ...]:
         """Mine blocks and return their hashes."""
         num_blocks = checked_int("blocks", num_blocks)
-        self._dev.coinbase = address_bytes(coinbase)
+        self._dev.coinbase = address_bytes(coinbase)  # receives the fees, in later blocks too
         first = self.chain.height + 1
         self.chain.mine(num_blocks)
         headers = map(self._dev.chain.canonical, range(first, first + num_blocks))
@@ -250,6 +261,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         if "gas_price" in transaction:
             return transaction["gas_price"], transaction["gas_price"]
         tip = transaction.get("max_priority_fee_per_gas", FEE)
+        # If only a tip is given, the default maximum leaves room for the base fee to double.
         base_fee_margin = 2 * self._dev.head.base_fee if "max_priority_fee_per_gas" in transaction else 0
         return transaction.get("max_fee_per_gas", tip + base_fee_margin), tip
 
@@ -272,7 +284,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
             value=fields.get("value", 0),
             data=fields.get("data", b""),
             access_list=shapes.accesses_of(fields),
-            y_parity=v if kind else (v - 35) % 2 if is_protected else v - 27,
+            y_parity=v if kind else (v - 35) % 2 if is_protected else v - 27,  # LEGACY is 0
             r=fields["r"],
             s=fields["s"],
             authorizations=shapes.authorizations_of(fields),

@@ -1,7 +1,13 @@
 """Pending transactions: waiting for inclusion, diagnosing delays and detecting duplicates.
 
-Commands use this module before and after they submit a transaction. Two transactions are *equal* here if they make the
-same request, such as the same amount to the same receiver, whatever their nonces and fees.
+A user whose payment seems to hang may send it again, and pay twice. Commands guard against that at two points:
+
+- Before sending, `refuse_stuck_duplicate` searches the node's mempool for an *equal* transaction: one that makes the
+  same request, such as the same amount to the same receiver, whatever its nonce and fee.
+- After sending, `included` polls for the receipt. If that takes long, it looks for the cause: the node has lost the
+  transaction or is stalled, the fee is too low, or an earlier nonce is missing.
+
+A node is *stalled* if it sees no new blocks, perhaps because it is cut off. The chain is *halted* if none are made.
 """
 
 import asyncio
@@ -27,7 +33,7 @@ Equal: TypeAlias = Callable[[Mapping[str, Any]], bool]
 INCLUSION_TIMEOUT_S = 60.0
 # Seconds after which a command asks the node why its transaction is delayed, and seconds between such questions.
 PATIENCE_S, STALL_CHECK_S = 3.0, 1.0
-POLL_S = 0.1
+POLL_S = 0.1  # seconds between two requests for the receipt or the mempool
 # Time that an equal transaction may take to be included before it counts as stuck.
 STUCK_AFTER_S = 2.0
 # Conditions of a node (`node/health/condition_rules.py`) during which it sees no new blocks.
@@ -49,7 +55,10 @@ CHECK_BALANCE_ADVICE = "before you send it again, see `raclette balance`: it may
 
 
 class Sent(dict[str, Any]):
-    """`hash` and `nonce` of a submitted transaction. `raw` has its bytes, for resending to a node that lost it."""
+    """A signed transaction as a JSON result with `hash` and `nonce` (None on the ledger `coins`, which has no nonces).
+
+    Its bytes `raw`, for resending to a node that lost it, are an attribute and so stay out of the JSON.
+    """
 
     def __init__(self, raw: bytes, nonce: int | None) -> None:
         super().__init__(hash="0x" + keccak256(raw).hex(), nonce=nonce)
@@ -67,7 +76,7 @@ class Stall(NamedTuple):
 
 
 class Keep(Protocol):
-    """A durable place for one transaction: `sending.StepRecorder`."""
+    """Saves a transaction on disk, so that an interrupted command can resume. `wallet.submission` calls it."""
 
     def keep(self, sent: Sent) -> None:
         """Record a signed transaction before a node gets it. Raises RpcError if it is another command's."""
@@ -97,9 +106,9 @@ async def included(
 ) -> dict[str, Any]:
     """Wait until a block includes the transaction, and return its receipt.
 
-    If the node drops the transaction, its bytes `raw` are sent again; Refused is raised if that is not possible. Raises
-    NotIncluded after INCLUSION_TIMEOUT_S, or already after `patience_s` (default: PATIENCE_S) if the node knows a
-    reason for the delay.
+    If the node drops the transaction, its bytes `raw` are sent again; Refused is raised if they are empty or rejected.
+    Raises NotIncluded after INCLUSION_TIMEOUT_S, or already after `patience_s` (default: PATIENCE_S) if the node knows
+    a reason for the delay, or as soon as a query fails.
     """
     now = asyncio.get_running_loop().time
     start = now()
@@ -125,7 +134,7 @@ async def included(
 
 
 async def _diagnose_delay(client: RpcClient, transaction_hash: str, raw: bytes = b"") -> str | None:
-    """Return why the transaction cannot be included now, or None if the node knows no reason.
+    """Return why the transaction cannot be included now, or None if the caller should keep waiting.
 
     If the node has lost it, for example in a restart, send the same bytes `raw` again. Signing a new transaction could
     pay twice, since other nodes may still have the old one. Raises Refused if it cannot be sent again.
@@ -140,13 +149,13 @@ async def _diagnose_delay(client: RpcClient, transaction_hash: str, raw: bytes =
             except RpcError as error:
                 why = f"the node has dropped it, and does not take it again: {error}"
             if await client.call("eth_getTransactionByHash", transaction_hash) is not None:
-                return None  # a block has come with it meanwhile
+                return None  # the node has it after all, in a block or in its mempool
         if first := await first_block(client):  # 0 unless the node has pruned blocks
             message = f"no block from {first:,} on contains {transaction_hash}, and {why}; older ones are pruned"
             raise Refused("dropped", f"{message}, so {CHECK_BALANCE_ADVICE}")
         message = f"no block contains {transaction_hash}, and {why}; another node may have it"
         raise Refused("dropped", f"{message}, so {CHECK_BALANCE_ADVICE}")
-    if transaction["blockNumber"] is not None:
+    if transaction["blockNumber"] is not None:  # included since the receipt was asked for
         return None
     if halted := await why_halted(client):
         return halted
@@ -159,7 +168,7 @@ async def _diagnose_delay(client: RpcClient, transaction_hash: str, raw: bytes =
 
 
 async def why_halted(client: RpcClient) -> str | None:
-    """Return the node's explanation of why it sees no new blocks, or None."""
+    """Return the cause of any stall, even if the chain is not known to be halted; None without a stall."""
     stall = await stall_of(client)
     return None if stall is None else stall.cause
 
@@ -170,7 +179,7 @@ async def stall_of(client: RpcClient) -> Stall | None:
 
 
 def stall_in(status: Mapping[str, Any]) -> Stall | None:
-    """Read the stall from a node's status. Nodes before 0.24 cannot tell a halt, and report none."""
+    """Read the stall from an answer to `raclette_status`. Nodes before Raclette 0.24 lack its key "halted"."""
     is_halted = bool(status.get("halted"))
     cause = condition_in(status, _STALLED_STATES) or ("the node finds no quorum" if is_halted else None)
     return None if cause is None else Stall(cause, is_halted)
@@ -183,14 +192,15 @@ def explain_stall(*, is_halted: bool) -> str:
 
 
 def condition_in(status: Mapping[str, Any], names: tuple[str, ...]) -> str | None:
-    """Return the explanation of the first of these health states that a node's status reports, or None."""
+    """Return the explanation of the first condition in a node's status that is one of `names`, or None."""
     return next((str(one["detail"]) for one in status.get("conditions", ()) if one["name"] in names), None)
 
 
 async def find_stuck_duplicate(client: RpcClient, sender: bytes, is_equal: Equal) -> str | None:
     """Return the hash of a stuck transaction of `sender` that matches `is_equal`, or None.
 
-    A transaction counts as stuck if it is still pending after a wait of STUCK_AFTER_S.
+    It is stuck if it is still in the mempool after this function has waited STUCK_AFTER_S. One that leaves the mempool
+    sooner is not reported, so equal payments in a row remain possible.
     """
     from raclette.rpc.errors import METHOD_NOT_FOUND  # imported late, to keep --help fast
 
@@ -202,6 +212,7 @@ async def find_stuck_duplicate(client: RpcClient, sender: bytes, is_equal: Equal
             if error.code != METHOD_NOT_FOUND:
                 raise
             return None  # an older node
+        # Both sections map nonces to transactions. The "queued" ones cannot be executed yet.
         waiting = [each for section in ("pending", "queued") for each in pool.get(section, {}).values()]
         matching_hash = next((str(each["hash"]) for each in waiting if is_equal(each)), None)
         if matching_hash is None or asyncio.get_running_loop().time() > deadline:
@@ -216,7 +227,7 @@ async def refuse_stuck_duplicate(client: RpcClient, sender: bytes, is_equal: Equ
 
 
 def equal_request(to: bytes | None, value: int, data: bytes | Callable[[int], bytes]) -> Equal:
-    """Match an Ethereum transaction regardless of nonce and fee. `data` may depend on the nonce, as memos do."""
+    """Match by receiver (None for a creation), value and data. `data` may be a function of the nonce, as for memos."""
 
     def is_equal(pending: Mapping[str, Any]) -> bool:
         if "input" not in pending or int(pending["value"], 16) != value:
@@ -229,7 +240,7 @@ def equal_request(to: bytes | None, value: int, data: bytes | Callable[[int], by
 
 
 def equal_spend(chain_id: int, to: bytes, value: int) -> Equal:
-    """Recognise a payment on the ledger `coins`, whichever coins it spends."""
-    wanted = Output(value, lock_to(to))
+    """Match a payment on the UTXO ledger `coins` by one of its outputs, whichever coins it spends."""
+    wanted = Output(value, lock_to(to))  # `lock_to` gives the script that lets `to` spend the output
     # With `names`, the decoder also accepts transactions that register a name.
     return lambda found: wanted in decode_spend(bytes.fromhex(found["raw"][2:]), chain_id, names=True).outputs

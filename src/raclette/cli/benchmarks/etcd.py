@@ -3,6 +3,9 @@
 Members have etcd's defaults: each write is synced, and there is no TLS. The client sends gRPC puts to the leader over
 one HTTP/2 connection (RFC 9113). It sends prepared frames, because etcd's JSON gateway or an HTTP/2 library in Python
 would cost more CPU time than the put itself, on the cores that the members use.
+
+`cluster` starts the members, and `_measure` drives a `PutClient` against them. Each put is one HTTP/2 stream: we send
+HEADERS and DATA, and etcd answers with HEADERS, DATA and trailers (a last HEADERS frame, with END_STREAM).
 """
 
 import os
@@ -28,7 +31,8 @@ from raclette.system.usage import cpu_seconds_of
 
 MEMBERS, HOST = 3, "127.0.0.1"
 START_TIMEOUT_S, ANSWER_TIMEOUT_S, POLL_INTERVAL_S = 60.0, 30.0, 0.05
-# Puts that are sent one at a time. Many are needed, since systems count CPU time in hundredths of a second.
+# How many *singles* (puts sent one at a time) are measured, and how many precede them as a warm-up. Many are needed,
+# since systems count CPU time in hundredths of a second.
 SINGLES, SINGLES_WARM_UP = 1_000, 100
 # The figures for which the ratio of Raclette to etcd is reported.
 COMPARED = ("committed_per_s", "cpu_us_per_transaction", "single_p50_ms", "single_cpu_ms")
@@ -44,9 +48,9 @@ FRAME = struct.Struct(">IBI")
 # Both encode POST, http, and those four: the path, the authority, the content type and "te: trailers".
 FIRST_FIELDS = b"\x83\x86\x44\x14/etcdserverpb.KV/Put\x41\x09localhost\x5f\x10application/grpc\x40\x02te\x08trailers"
 LATER_FIELDS = b"\x83\x86\xc1\xc0\xbf\xbe"
-# A PutRequest with a value of a signed transfer's size, behind gRPC's five bytes of prefix.
+# A PutRequest in protobuf: field 1 is the key "key"; field 2 is a value of 112 (0x70) bytes, a signed transfer's size.
 _REQUEST = b"\x0a\x03key\x12\x70" + bytes(range(112))
-PUT = struct.pack(">BI", 0, len(_REQUEST)) + _REQUEST
+PUT = struct.pack(">BI", 0, len(_REQUEST)) + _REQUEST  # gRPC's prefix: 0 for "not compressed", and the length
 
 
 class EtcdFailed(RacletteError):
@@ -54,7 +58,11 @@ class EtcdFailed(RacletteError):
 
 
 def compare_with_etcd(own: Mapping[str, Any]) -> dict[str, Any]:
-    """Measure etcd with the load of Raclette's result `own`; return its figures and the ratios. Raises EtcdFailed."""
+    """Return etcd's figures and Raclette's ratios to them, or {} if etcd is not installed. Raises EtcdFailed.
+
+    `own` is Raclette's result. It has the COMPARED figures, and the load to repeat: "outstanding" requests in flight
+    for "seconds". A ratio is None if either figure is zero or was not measured.
+    """
     program = shutil.which("etcd")
     errors.print(f"measuring {program}" if program else MISSING, markup=False, highlight=False, soft_wrap=True)
     if program is None:
@@ -72,7 +80,7 @@ def _measure(client: "PutClient", pids: list[int], seconds: float, outstanding: 
     """Measure puts one at a time, and then with `outstanding` in flight for `seconds`."""
 
     def cpu() -> float | None:
-        return total(*map(cpu_seconds_of, pids))
+        return total(*map(cpu_seconds_of, pids))  # the members' CPU seconds so far; None if any is unknown
 
     def load(duration_s: float) -> list[float]:
         latencies, end = [], time.perf_counter() + duration_s
@@ -90,7 +98,7 @@ def _measure(client: "PutClient", pids: list[int], seconds: float, outstanding: 
     load(WARM_UP_S)
     start, before, client_cpu_before = time.perf_counter(), cpu(), time.process_time()
     latencies = load(seconds)
-    millions = max(1, len(latencies)) / 1e6
+    millions = max(1, len(latencies)) / 1e6  # seconds per million puts are microseconds per put
     return {
         "members": MEMBERS,
         "api": "gRPC",
@@ -109,9 +117,10 @@ def cluster(program: str) -> Iterator[tuple[int, list[int]]]:
     ports = [free_port() for _ in range(MEMBERS)]
     peers = {f"member-{number}": f"http://{HOST}:{free_port()}" for number in range(MEMBERS)}
     # etcd reads every option from the environment too, where it may name a cluster of the user's.
+    # Drop those variables, except the one that lets etcd start on an unsupported architecture.
     environment = {key: value for key, value in os.environ.items() if not re.match("ETCD_(?!UNSUPPORTED_ARCH)", key)}
     with tempfile.TemporaryDirectory(prefix="raclette-etcd-") as folder, ExitStack() as stack:
-        members = {}
+        members = {}  # the processes, by the path of their log
         for port, (name, peer) in zip(ports, peers.items(), strict=True):
             url, log = f"http://{HOST}:{port}", Path(folder, f"{name}.log")
             command = [program, "--name", name, "--data-dir", f"{folder}/{name}"]
@@ -121,7 +130,7 @@ def cluster(program: str) -> Iterator[tuple[int, list[int]]]:
             with log.open("wb") as file:
                 process = members[log] = subprocess.Popen(command, stdout=file, stderr=file, env=environment)
             stack.callback(process.wait)
-            stack.callback(process.kill)
+            stack.callback(process.kill)  # callbacks run in reverse order: kill, then wait
         end = time.monotonic() + START_TIMEOUT_S
         while (leader := next(filter(_is_leader, ports), None)) is None:
             for log, process in members.items():
@@ -152,10 +161,10 @@ class PutClient:
     def __init__(self, connection: socket.socket) -> None:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._connection = connection
-        self._output, self._input = [PREFACE, frame(SETTINGS, 0, 0)], b""
+        self._output, self._input = [PREFACE, frame(SETTINGS, 0, 0)], b""  # unsent frames; a partly received frame
         # The next stream id, the bytes that we may still send, and the bytes received since our last WINDOW_UPDATE.
         self._stream, self._window, self._unacknowledged = 1, WINDOW, 0
-        self._sent_at: dict[int, float] = {}  # by stream id
+        self._sent_at: dict[int, float] = {}  # the `perf_counter` at which each put in flight was sent, by stream id
         self._answered: set[int] = set()  # streams whose response has arrived, but not yet its trailers
 
     def exchange(self, outstanding: int) -> list[float]:
@@ -167,6 +176,7 @@ class PutClient:
             self._sent_at[stream] = now
             self._stream += 2  # a client's streams have odd ids
             self._window -= len(PUT)
+        # Give etcd's send window back in batches, well before it runs out. Stream 0 means the whole connection.
         if self._unacknowledged > WINDOW // 4:
             self._output.append(frame(WINDOW_UPDATE, 0, 0, self._unacknowledged.to_bytes(4)))
             self._unacknowledged = 0
@@ -194,9 +204,10 @@ class PutClient:
                 self._answered.remove(stream)
                 latencies.append(now - self._sent_at.pop(stream))
             elif finished or kind == GOAWAY or (kind == RST_STREAM and stream in self._sent_at):
-                # A call that fails has a status and no message.
+                # A failed gRPC call has trailers without DATA, so the status in them need not be decoded.
                 raise EtcdFailed(f"etcd refused a put, with {len(self._sent_at):,} in flight")
             elif kind == WINDOW_UPDATE and not stream:
+                # Only the connection's window is tracked: a stream carries just one small put.
                 self._window += int.from_bytes(payload)
             elif kind in (SETTINGS, PING) and not flags & ACK:
                 self._output.append(frame(kind, ACK, 0, payload if kind == PING else b""))

@@ -1,7 +1,14 @@
 """A wrapper of the backup program restic, which encrypts and uploads the backups of `raclette node backup`.
 
-Each upload is a restic *snapshot*, whose tags describe the chain in it. The repository's address and password are
-passed in restic's environment, so they appear in no command line.
+Each upload is a restic *snapshot* in a *repository*, restic's store. Its tags describe the chain in it, so that callers
+can choose what to restore or delete without a download. `_tags_of` and `_parse_snapshot` convert between the two forms:
+
+    raclette-<hash of block 0>  series-first.2  height-120  key-<node id>  final-118-<hash of block 118>
+
+A restore can fork the history: the operator may continue from an older snapshot, while the replaced server still
+uploads. So each restore begins a new *series* of snapshots, and an upload can declare others abandoned (`gives_up`).
+
+The repository's address and password are passed in restic's environment, so they appear in no command line.
 """
 
 import json
@@ -23,9 +30,9 @@ from raclette.live.server_copies import FIRST_SERIES
 from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.store.text_files import read_toml
 
-FILE, FORMAT = "repository.toml", 1
-# Prefixes of a snapshot's tags. Raclette 0.18 reads every tag that begins with `_CHAIN` as a chain's name, and
-# deletes old snapshots only among those with equal tags.
+FILE, FORMAT = "repository.toml", 1  # the settings file in a node's folder, and the version of its format
+# Prefixes of a snapshot's tags. Older releases may use the same repository. Raclette 0.18 reads every tag that begins
+# with `_CHAIN` as a chain's name, so no other prefix may begin so. It deletes only among snapshots with equal tags.
 _CHAIN, _SERIES, _HEIGHT, _KEY, _FINAL, _GIVES_UP = "raclette-", "series-", "height-", "key-", "final-", "gives-up-"
 _LAST_TRANSACTION = "last-transaction-"
 # Raclette 0.19 deletes old snapshots that have its own series tag. This suffix keeps ours from matching that tag.
@@ -36,8 +43,8 @@ _INCOMPLETE = 3
 # The only variables that restic inherits. With others, such as the SSH agent's, a backup could work in the operator's
 # shell but fail in the systemd service.
 _INHERITED = ("PATH", "HOME", "TMPDIR")
-_URL_PASSWORD = re.compile(r"(://[^/:@\s]*:)[^/\s]*@")
-_REASON_LINES = 4
+_URL_PASSWORD = re.compile(r"(://[^/:@\s]*:)[^/\s]*@")  # "://USER:PASSWORD@"; group 1 precedes the password
+_REASON_LINES = 4  # how many of restic's last error lines a message quotes
 # Timeout of the small requests with which every task begins. restic 0.18 and later would silently retry an unreachable
 # storage for 15 minutes. Transfers have no limit, since they may be large and the link slow.
 _CONTACT_SECONDS = 20
@@ -65,10 +72,10 @@ class Snapshot(NamedTuple):
     """One complete backup in a repository. A field is None if the snapshot's tags do not have it."""
 
     time: int  # seconds since 1970
-    id: str  # restic's short id
+    id: str  # restic's short id; "" before the upload
     chain: str  # hash of block 0, in hex
     series: str = FIRST_SERIES  # shared by a server's backups until its next restore
-    height: int | None = None  # since Raclette 0.19
+    height: int | None = None  # number of the newest block, final or not; since Raclette 0.19
     key: str | None = None  # the node's id; since Raclette 0.20
     final: int | None = None  # number of the last final block; since Raclette 0.20, and only on chains with finality
     final_hash: str | None = None
@@ -82,7 +89,8 @@ class Snapshot(NamedTuple):
         """The identifier under which `gives_up` lists this snapshot.
 
         If a replaced server keeps uploading the same blocks, these uploads have the same mark, and are abandoned too. A
-        restore of those blocks begins a new series, and so gives them a new mark.
+        restore of those blocks begins a new series, and so gives them a new mark. Without a `final_hash`, each upload
+        has a mark of its own.
         """
         return sha256(f"{self.key} {self.series} {self.final_hash or self.id}".encode()).hexdigest()[:_MARK_DIGITS]
 
@@ -96,7 +104,7 @@ class Listing(NamedTuple):
 
 def full_address(text: str) -> str:
     """Return a repository's address, with a local folder as an absolute path. Raises ConfigError."""
-    if re.match(r"\w+:", text := text.strip()):
+    if re.match(r"\w+:", text := text.strip()):  # begins with a kind of storage, such as sftp: or s3:
         return text
     if not text or ":" in text.partition("/")[0]:
         raise ConfigError(f"repository {text!r}: not a restic address; give one such as sftp:USER@HOST:FOLDER")
@@ -105,18 +113,18 @@ def full_address(text: str) -> str:
 
 @dataclass(frozen=True)
 class Repository:
-    """A repository, with the `variables` that its storage needs. Methods that run restic raise StoreRefused."""
+    """Access to a repository. Methods that run restic raise StoreRefused, or ConfigError if it is not installed."""
 
     address: str = field(repr=False)
     password: str = field(repr=False)
-    variables: Mapping[str, str] = field(default_factory=dict, repr=False)
+    variables: Mapping[str, str] = field(default_factory=dict, repr=False)  # for restic's environment, such as S3 keys
 
     @classmethod
     def of(cls, folder: Path) -> Self | None:
         """Read the repository of a node's folder; None if it has none. Raises ConfigError."""
         if not (folder / FILE).exists():
             return None
-        match {"variables": {}} | read_toml(folder / FILE):
+        match {"variables": {}} | read_toml(folder / FILE):  # the table [variables] is optional
             case {
                 "repository": {"format": int(number), "address": str(address), "password": str(password)},
                 "variables": dict(variables),
@@ -146,7 +154,7 @@ class Repository:
                     f"{unopened}; this backup repository exists already, so set RESTIC_PASSWORD to its password, or "
                     "name a new repository"
                 ) from None
-            self._run("init")
+            self._run("init")  # presumably there is none yet; `init` refuses to overwrite one
 
     def upload(self, folder: Path, content: Snapshot) -> Snapshot:
         """Store the files of `folder` with the tags of `content`, and return `content` with the new id."""
@@ -157,7 +165,7 @@ class Repository:
         if match is None:
             raise self._failure("backup", result)
         uploaded = content._replace(id=match[1])
-        if result.returncode == _INCOMPLETE:
+        if result.returncode == _INCOMPLETE:  # its tags would pass the partial snapshot off as complete
             with suppress(StoreRefused):
                 self.forget([uploaded])
         if result.returncode:
@@ -170,7 +178,7 @@ class Repository:
             self._run("forget", "--prune", *(one.id for one in snapshots))
 
     def listing(self, seconds: int | None = None) -> Listing:
-        """List the snapshots. Once the storage has answered, wait for at most so many `seconds` to read them."""
+        """List the snapshots. `seconds` limits the second request, which reads them; None means no limit."""
         # Reading takes no lock, which a lost server may hold.
         all_ids = set(self._run("list", "snapshots", "--no-lock", seconds=_CONTACT_SECONDS).split())
         # restic leaves out a snapshot that it cannot read, without failing.
@@ -225,6 +233,7 @@ class Repository:
     def _execute(
         self, *arguments: str, cwd: Path | None = None, output: int = subprocess.PIPE, seconds: int | None = None
     ) -> subprocess.CompletedProcess[str]:
+        """Run restic. Unlike `_run`, leave its exit code and a TimeoutExpired to the caller."""
         if (program := shutil.which("restic")) is None:
             raise ConfigError("the program restic is missing; install it: sudo apt install restic")
         inherited = {name: os.environ[name] for name in _INHERITED if name in os.environ}

@@ -1,8 +1,15 @@
-"""HTTP transport for web pages served beside JSON-RPC, with the same host and origin checks and CPU budget.
+"""Serves web pages on the JSON-RPC port, within limits that keep one client from starving the node or other clients.
 
 A `Site`, such as the explorer or the shared files, turns a `PageRequest` into a `Page`. `app.RpcApp` serves each site
-through a `SiteAdapter`. A page with `more` is a *stream*: a download, or the updates of a live page. Each open stream
-needs one of a limited number of slots.
+through a `SiteAdapter`, after its host and origin checks. A page with `more` is a *stream*: a download, or the updates
+of a live page. Three resources are rationed among the clients, which `context.client` identifies:
+
+- CPU time: `LoopTimeBudget.run` runs a coroutine in turns with other requests.
+- Memory: a page that is no stream must fit into the request's `Reservation` of buffered bytes, or the answer is 503.
+- Open streams: each needs a `Slot`. Without one, a live page gets 503 at once, and a download waits in a queue.
+
+When a stream ends, `_leave` takes a slot on behalf of a waiting download (`_reserve_for`) before it wakes it, so that
+no newcomer gets the slot first. The download then collects it with `_claim`.
 """
 
 import asyncio
@@ -34,8 +41,8 @@ BUSY_PAGE = """<!doctype html><html lang="en"><meta name="viewport" content="wid
 METHODS = ("GET", "HEAD", "POST")
 VISITOR_COOKIE = "raclette-visitor"
 _VISITOR = re.compile(rb"(?:^|;) *%b=([0-9a-f]+)" % VISITOR_COOKIE.encode())
-_GZIP = re.compile(rb"\bgzip\b(?! *; *q=0(?!\.0*[1-9]))")
-# Fields of a query: forms of contracts have up to a thousand, and each takes some microseconds to read.
+_GZIP = re.compile(rb"\bgzip\b(?! *; *q=0(?!\.0*[1-9]))")  # "gzip", unless its weight is zero: q=0, q=0.0
+# Limit on a query's fields, each of which takes microseconds to parse. A form that calls a contract has up to 1,000.
 QUERY_FIELDS_MAX = 1_001
 # Forbid framing, resources from other origins, and referrers to other sites. A page's own header replaces these.
 _HEADERS = (
@@ -97,8 +104,9 @@ class SiteAdapter:
         when another client needs the slot. With it, the streams are downloads, which are never aborted for others. A
         download waits for a slot, and gives up once no other download has advanced for that many seconds.
         """
+        # `_wait_s` is 0 if streams never wait. The queue serves the waiting clients in rotation.
         self._wait_s, self._queue, is_home = download_wait_s or 0, FairQueue(), download_wait_s is None
-        # Slots taken for waiting clients, and the loop time at which a stream last advanced.
+        # Slots not yet claimed, by waiting client, and the loop time at which any stream last sent a part or ended.
         self._reserved: dict[str, list[Slot]] = {}
         self._last_progress_at = 0.0
         self._site, self._loop_budget, self._slots, self._is_home = site, loop_budget, slots, is_home
@@ -121,7 +129,7 @@ class SiteAdapter:
         send: "Send",
         reservation: Reservation,
     ) -> None:
-        """Answer one request. The page's bytes are counted in `reservation`."""
+        """Answer one request. `_answer` sends an ordinary page itself; a stream is sent here, once it has a slot."""
         page = await self._loop_budget.run(context.client, self._answer(scope, body, context, send, reservation))
         if page.more is None:
             return
@@ -144,10 +152,12 @@ class SiteAdapter:
         """Wait for a stream slot while other streams advance. Return None on timeout, or if the client has left."""
         if not self._wait_s:
             return None
+        # `granted` completes once a slot is reserved for us. Cancelling it leaves the queue.
         loop, granted = asyncio.get_running_loop(), self._queue.join(client)
         since, disconnect = loop.time(), asyncio.create_task(_wait_for_disconnect(receive))
         try:
             while not (granted.done() or disconnect.done()):
+                # The timeout restarts whenever another stream advances.
                 if (left_s := max(since, self._last_progress_at) + self._wait_s - loop.time()) <= 0:
                     break
                 await asyncio.wait((granted, disconnect), timeout=left_s, return_when=asyncio.FIRST_COMPLETED)
@@ -158,7 +168,7 @@ class SiteAdapter:
             raise
         finally:
             disconnect.cancel()
-        return None if granted.cancel() else self._claim(client)
+        return None if granted.cancel() else self._claim(client)  # a granted slot is claimed even if the client left
 
     def _claim(self, client: str) -> Slot:
         """Take a slot that `_reserve_for` has reserved for the client."""
@@ -178,7 +188,7 @@ class SiteAdapter:
         """Release a stream slot and pass it to a waiting client."""
         slot.close()
         self._last_progress_at = asyncio.get_running_loop().time()
-        while self._queue and self._queue.wake_next_if(self._reserve_for):
+        while self._queue and self._queue.wake_next_if(self._reserve_for):  # each pass wakes one waiter
             pass
 
     async def _answer(
@@ -209,7 +219,7 @@ class SiteAdapter:
     async def _stream(
         self, page: Page, more: AsyncGenerator[bytes, None], client: str, receive: "Receive", send: "Send"
     ) -> None:
-        """Stream until the client disconnects, the page ends or the server stops."""
+        """Stream until the client leaves, the page ends or the server stops. An error in `more` is swallowed."""
 
         async def send_now(message: Any) -> None:
             await send(message)

@@ -1,8 +1,13 @@
 """`ots_*` and `erigon_*` RPC methods for the block explorer Otterscan.
 
+`register`, at the end, maps the RPC names to the handlers, whose docstrings are published in the RPC reference. A
+handler gets parsed parameters and a `context`, whose `view` reads the chain and whose `lookup` fetches receipts and
+states. Results of the types `Json` and `orjson.Fragment` (from `encode_each`) are already encoded.
+
 Searches by address use `find` on the address index. It lists the transactions that an account has sent (SENT), that
-involve it otherwise (MET) or that created it (CREATED). A range is given by two `Place`s (block number, transaction
-index), and excludes its end.
+involve it otherwise (MET) or that created it (CREATED), newest first unless `newest` is False. A range is given by two
+`Place`s (block number, transaction index), and excludes its end. `find` skips pruned blocks silently, so handlers call
+`require_kept(view.first, low, high)`, which raises Pruned if a block from `low` to `high` is gone.
 
 `view.first` is the oldest block that a pruning node keeps, and 0 if nothing is pruned. A receipt's `moves` are the
 transfers and creations that contracts made during the transaction.
@@ -49,11 +54,11 @@ from raclette.rpc.traces.replay import ReplayedTransaction, locate_transaction, 
 
 # Version of Otterscan's API that this module implements.
 API_LEVEL = 8
-# Transactions on a page (Erigon: 25, which is what Otterscan asks for).
+# Largest page of transactions that a client may ask for. Erigon allows 25, which is what Otterscan asks for.
 PAGE_MAX = 100
 # Maximum logs in an answer to erigon_getLatestLogs, and maximum transactions in one to parity_pendingTransactions.
 LATEST_LOGS_MAX = 1_000
-# Headers read between two yields: some milliseconds' work.
+# Headers read before other tasks get the event loop: some milliseconds' work.
 HEADERS_PER_TURN = 200
 # These kinds of call transfer no coins, so their `value` is null.
 _WITHOUT_VALUE = ("DELEGATECALL", "STATICCALL")
@@ -81,7 +86,7 @@ def _block_json(context: Context, block: Block, transactions: Any) -> dict[str, 
 
 
 class TotalDifficulty:
-    """Total difficulty, computed incrementally from the block requested last."""
+    """The sum of difficulties from genesis to a block. Headers lack it, so it is derived from the previous answer."""
 
     def __init__(self) -> None:
         self._cached: tuple[Header, int] | None = None
@@ -99,6 +104,7 @@ class TotalDifficulty:
         if view.canonical(start.number) != start or header.number < start.number - header.number:
             start, total = genesis
         low, high = sorted((start.number, header.number))
+        # Walk the canonical headers in between: add them if `header` is above `start`, and subtract them if below.
         for each in on_branch(view, low + 1, high):
             total += each.difficulty if header.number == high else -each.difficulty
             if each.number % HEADERS_PER_TURN == 0:
@@ -174,6 +180,7 @@ async def search_before(context: Context, address: bytes, number: int, size: int
     if not page:
         # Raise Pruned rather than return an empty page, if pruned blocks could have had more transactions.
         require_kept(context.view.first, 1, end.number - 1)
+    # After pruning, no page is known to be the last: older transactions may have existed.
     return await _page_json(context, page, is_first=not number, is_last=not (has_more or context.view.first))
 
 
@@ -212,6 +219,7 @@ async def by_sender_and_nonce(context: Context, sender: bytes, nonce: int) -> st
     """Find the hash of the account's transaction with that nonce, by binary search."""
     first, end = START, Place(context.view.head.number + 1, 0)
     # Narrow the range to one block. An account's nonces increase along the chain.
+    # If the first transaction from `middle` on is missing or has a higher nonce, the wanted one is before `middle`.
     while first.number + 1 < end.number:
         middle = Place((first.number + end.number) // 2, 0)
         hit = await first_of(find(context, (SENT,), sender, middle, end, newest=False))
@@ -222,7 +230,7 @@ async def by_sender_and_nonce(context: Context, sender: bytes, nonce: int) -> st
     async for hit in find(context, (SENT,), sender, first, end, newest=False):
         if hit.transaction.nonce == nonce:
             return hex_data(hit.transaction.hash)
-    if context.view.first and nonce < context.view.next_nonce(sender):
+    if context.view.first and nonce < context.view.next_nonce(sender):  # the nonce is used, but was not found
         raise Pruned(f"the transaction with nonce {nonce} is in no kept block", context.view.first)
     return None
 
@@ -236,6 +244,7 @@ async def contract_creator(context: Context, address: bytes) -> dict[str, str] |
         raise Pruned("the contract's creation is in no kept block", context.view.first)
     if hit is None:
         return None
+    # The creator is the last contract that created this address in the transaction, or else the transaction's sender.
     creators = [
         move.sender for move in hit.receipt.moves if move.kind in (CREATE, CREATE2) and move.receiver == address
     ]
@@ -282,7 +291,7 @@ async def trace_transaction(context: Context, transaction_hash: bytes) -> Json:
 
 def _calls_json(tree: CallTree) -> Iterator[dict[str, Any]]:
     for call in tree.calls:
-        if call.has_begun and not call.is_precompiled:
+        if call.has_begun and not call.is_precompiled:  # not begun: the EVM refused it, as for lack of funds
             yield {
                 "type": call.kind,
                 "depth": call.level,
@@ -333,10 +342,11 @@ async def latest_logs(context: Context, search: Search, options: dict[str, int])
         return (await get_logs(context, search))[::-1][:logs_max]
     view, logs = context.view, list[orjson.Fragment]()
     last = require_header(view, search.last).number
+    # An omitted `fromBlock` is parsed as LATEST. Here that means no lower bound, apart from `log_blocks_max`.
     first = 0 if search.first == LATEST else require_header(view, search.first).number
     for header in islice(on_branch(view, first, last, newest_first=True), context.limits.log_blocks_max):
         block_matches = FoundLogs(context, search.wanted)
-        await block_matches.add(header)
+        await block_matches.add(header)  # collects the block's matching logs in `logs`
         logs += block_matches.logs[::-1]
         blocks_left -= bool(block_matches.logs)
         if not blocks_left or len(logs) >= logs_max:
@@ -380,6 +390,7 @@ def _read_options(value: Any) -> dict[str, int]:
     return {name: read_count(count) for name, count in fields.items() if count is not None}
 
 
+# Parameter types: Kind(name, description, parser, example).
 HEIGHT = Kind("height", "As `block`, or a plain JSON number.", _read_height, 0)
 SIZE = Kind("page length", f"A quantity or a number, from 1 to {PAGE_MAX}.", _read_page_size, 25)
 LOG_OPTIONS = Kind("log options", "An object with `logCount` or `blockCount`.", _read_options, {"logCount": 5})
@@ -388,6 +399,9 @@ ANYTHING = Kind("anything", "Ignored.", lambda value: value, None)
 
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
+    # `add(name, reads, *parameters)(handler)` registers a method; `returns` and `example` only document it. `reads`
+    # tells a development fork of a remote chain when to forward the request (`Reads`), or how to merge local and
+    # remote results (`Finds`). A `Parameter`'s third argument is its default; without one, it is required.
     add = table.add
     address, transaction_hash, block_hash = (
         Parameter("address", ADDRESS),

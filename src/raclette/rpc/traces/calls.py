@@ -2,7 +2,13 @@
 
 The Python EVM reports each call (`enter`, `leave`) and each opcode (`step`, before it runs) to a `CallTree`. That
 records the calls as a flat list with their depths, which the functions at the end render as JSON. In these callbacks,
-the current opcode is at `frame.pc - 1`, and `frame.world` has the transaction's accounts and logs.
+`frame` is the running call's machine state, and `frame.world` has the transaction's accounts and logs. The current
+opcode is at `frame.pc - 1` of `frame.code.padded`, which is the code followed by zeros (STOP).
+
+If A calls B, B calls C, and then A calls D, the list is A, B, C, D with the levels 0, 1, 2, 1.
+
+A `Tracer` is a function that executes a `ReplayedTransaction` and returns JSON bytes. The trace's `Budget` limits its
+time, opcodes and bytes: each of its methods may abort the trace with RpcError.
 """
 
 from collections import Counter
@@ -30,7 +36,7 @@ SELECTOR_BYTES = 4
 
 
 class TracedLog(NamedTuple):
-    """A log with its index in the transaction (`place`) and the number of subcalls before it (`behind`)."""
+    """A log, its index in the transaction (`place`), and how many subcalls its call had made before it (`behind`)."""
 
     log: Log
     place: int
@@ -41,18 +47,20 @@ class TracedLog(NamedTuple):
 class TracedCall:
     """A traced call. `level` is 0 for the outermost; static calls have no `value`; SELFDESTRUCT counts as a call."""
 
-    kind: str
+    kind: str  # the opcode's name, such as "CALL" or "CREATE2"
     level: int
     sender: bytes
     to: bytes
     value: int | None
     gas: int = 0
-    data: bytes = b""
-    gas_used: int = 0
+    data: bytes = b""  # the call data, or a creation's init code
+    gas_used: int = 0  # `CallTree.leave` sets this field and the next three
     output: bytes = b""
     error: str | None = None
     is_precompiled: bool = False
-    has_begun: bool = True  # False if the EVM refused to start it, except for an address collision
+    # False if the EVM refused to start it (`Call.obstacle`), as for lack of funds. A creation at a taken address counts
+    # as begun; unlike the other refusals, it consumes its gas.
+    has_begun: bool = True
     calls: int = 0  # the number of direct subcalls so far
     logs: list[TracedLog] = field(default_factory=list)
 
@@ -67,9 +75,9 @@ class CallTree:
 
     def __init__(self, budget: Budget, *, only_top: bool = False) -> None:
         self.calls: list[TracedCall] = []
-        self._budget, self._only_top = budget, only_top
-        self._call_stack: list[TracedCall] = []
-        self._log_count = 0
+        self._budget, self._only_top = budget, only_top  # with `only_top`, `calls` gets only the outermost call
+        self._call_stack: list[TracedCall] = []  # all running calls, outermost first, even with `only_top`
+        self._log_count = 0  # the length of `frame.world.logs` when last seen
         # A SELFDESTRUCT that is about to run. `leave` records it if it has succeeded.
         self._self_destruct: TracedCall | None = None
 
@@ -100,6 +108,7 @@ class CallTree:
     def step(self, frame: "Frame", opcode: Opcode | None) -> None:
         """Record the log of a preceding successful LOG, and prepare the entry of a SELFDESTRUCT."""
         self._budget.step()
+        # No callback follows an opcode, so a LOG is noticed one step later. `opcode` is None for an undefined one.
         logs = frame.world.logs
         if len(logs) > self._log_count:
             emitter = self._call_stack[-1]
@@ -129,6 +138,7 @@ class CallTree:
 def explain_failure(frame: "Frame", ending: "CallResult") -> str:
     """Return geth's error message for a failed call."""
     number, stack_size = frame.code.padded[frame.pc - 1], len(frame.stack)
+    # None if undefined in this hard fork. `takes` and `leaves` count the stack words that it pops and pushes.
     opcode = opcodes_of(frame.context.fork)[number]
     if opcode is None and ending.error == "invalid-opcode":
         return f"invalid opcode: {opcode_name(number, opcode)}"
@@ -138,7 +148,7 @@ def explain_failure(frame: "Frame", ending: "CallResult") -> str:
         return f"stack limit reached {stack_size} ({STACK_MAX + opcode.takes - opcode.leaves})"
     if ending.error == "out-of-gas" and failed_to_store_code(frame, ending):
         return "contract creation code storage out of gas"
-    return words_of(ending.error or "")
+    return words_of(ending.error or "")  # translates the EVM's error code
 
 
 def opcode_name(number: int, opcode: Opcode | None) -> str:
@@ -162,6 +172,7 @@ def call_tracer(*, only_top: bool = False, with_logs: bool = False) -> Tracer:
     """Return a tracer of the nested calls."""
 
     def trace(replayed: ReplayedTransaction) -> bytes:
+        # Read the number of the block's earlier logs now, since `execute` adds this transaction's to it.
         tree, logs_before = CallTree(replayed.budget, only_top=only_top), replayed.logs_before
         result = replayed.execute(tree)
         calls_with_logs = _with_logs(tree.calls, logs_before) if with_logs else ((call, []) for call in tree.calls)
@@ -197,9 +208,10 @@ def _encode_nested(calls: Iterator[tuple[int, dict[str, Any]]], replayed: Replay
     """
     parts, previous_level = [], -1
     for level, fields in calls:
-        if level > previous_level:
+        if level > previous_level:  # the outermost call, or the previous call's first subcall
             parts.append(b',"calls":[' if level else b"")
         else:
+            # Close the previous call, and then the array and object of each ancestor that has ended.
             parts.append(b"}" + b"]}" * (previous_level - level) + b",")
         parts.append(replayed.budget.encode(fields)[:-1])
         previous_level = level

@@ -2,7 +2,14 @@
 
 Each mail has a voter's *link*, a personal URL that holds the key of a voting account. The command reads the links, asks
 a node which are still unused, sends a test, and then mails the voters. A journal file beside the links records each
-mail, so that a repeated command sends none twice. Round 0 is the invitation; later rounds are reminders.
+mail, so that a repeated command sends none twice in a *round*. Round 0 is the invitation; later ones are reminders.
+
+An `Invitation` is a row of the organiser's list: a person (`member`), a `link`, and the base URL of the node's election
+pages (`page`). A person whose link was replaced may have several. A `Mailing` sends the mails and tracks each account:
+
+- sent: the mail server has accepted the mail.
+- uncertain: the server's reply is missing. The mail may have arrived, so only --again resends it.
+- remaining: not tried yet, or refused. People without a usable address are not counted here.
 """
 
 import os
@@ -47,7 +54,7 @@ _HEADINGS = {
 
 
 def _parse_server(address: str, tls: str | None, user: str) -> Server:
-    """Parse --server, and read the password. Raises ConfigError."""
+    """Parse --server and --tls, and get the password unless `user` is "" (no login). Raises ConfigError."""
     parsed = re.fullmatch(r"([\w.-]+)(?::([1-9][0-9]{0,4}))?", address)
     if parsed is None or int(parsed[2] or 0) > 65535:
         raise ConfigError(f"--server {address!r} is not a server address; write HOST or HOST:PORT")
@@ -78,7 +85,7 @@ def _fetch_unused_links(
 
     async def read(session: Session) -> tuple[dict[str, Any], list[dict[str, Any]]]:
         status = await session.status()
-        if status["phase"] == CEREMONY:
+        if status["phase"] == CEREMONY:  # the trustees are still generating the election's key
             raise Refused("election-pending", f"{session.name} has not begun; mail when the trustees have made the key")
         if status["phase"] != VOTING:
             raise Refused(
@@ -90,6 +97,7 @@ def _fetch_unused_links(
 
     # A link's optional pin, "UUID-CHAIN", names the election and the chain against which answers are verified.
     first = next((one for one in invitations if one.link.pin), invitations[0])
+    # Connect to the node and run `read`. `enrolled` has the chain's record of each voter whose link is valid.
     status, enrolled = in_session(rpc or first.page, first.link.name, first.link.pin, read)
     links = {account_of(one): one for one in invitations}
     if not any(voter["account"] in links for voter in enrolled):
@@ -114,7 +122,7 @@ def _fetch_unused_links(
 def _links_to_resend(
     names: Sequence[str], invitations: Sequence[Invitation], unused: dict[str, Invitation], source: Path
 ) -> dict[str, Invitation]:
-    """Return the unused links of the people in --again. Raises ConfigError."""
+    """Return one unused link for each name in --again, by account. Raises ConfigError, which may name `source`."""
     people, selected = by_person(invitations), {}
     for name in names:
         accounts = [account for account in map(account_of, find_among(people, name, source)) if account in unused]
@@ -132,7 +140,7 @@ def _print_stderr(text: str) -> None:
 
 
 def _send(mailing: Mailing, server: Server, pause: int, *, test: bool, yes: bool) -> None:
-    """Show one message, send a test and ask unless `yes`, then send all unless `test`."""
+    """Show a sample, mail a test and ask (unless `yes`), then mail the voters. With `test`, mail only the test."""
     sample, count = mailing.sample(), len(mailing.remaining())
     recipient = mailing.voters[mailing.remaining()[0]].member.email
     _print_stderr(f"From: {mailing.sender}\nTo: {recipient}\nSubject: {sample.subject}\n\n{sample.text}\n")
@@ -145,13 +153,13 @@ def _send(mailing: Mailing, server: Server, pause: int, *, test: bool, yes: bool
         typer.confirm("Check that it has arrived. Send the real links?", err=True, abort=True)
     with progress_bar() as bar:
         task = bar.add_task("mailing", total=count)
-        for _ in mailing.deliver(server):
+        for _ in mailing.deliver(server):  # yields after each mail, accepted or refused
             bar.advance(task)
             time.sleep(pause)
 
 
 def _report(mailing: Mailing, skipped: int, json: bool) -> None:
-    """Print what was sent, and who still lacks a message."""
+    """Print what was sent, and who still lacks a mail. `skipped` counts the links that are used or no longer valid."""
     members = {account: one.member for account, one in mailing.voters.items()}
     sent = [*mailing.noted.values()].count(SENT)  # `noted` has the outcomes of this run only
     earlier, round_ = mailing.sent_earlier, mailing.journal.round
@@ -159,7 +167,7 @@ def _report(mailing: Mailing, skipped: int, json: bool) -> None:
     result |= {"sent": sent, "sent_earlier": earlier, "skipped": skipped}
     lines = [f"sent: {sent:,}; sent earlier: {earlier:,}; links skipped as used, removed or replaced: {skipped:,}"]
     had_nothing_to_send = not (mailing.noted or mailing.remaining())
-    if round_ and earlier and had_nothing_to_send:
+    if round_ and earlier and had_nothing_to_send:  # earlier runs have finished this reminder
         lines.append(f"for a further reminder, use --round {round_ + 1}")
     lists = {
         "without_address": [account for account, one in members.items() if not messages.is_address(one.email)],
@@ -207,7 +215,7 @@ def mail(
     The password is asked for, or read from $RACLETTE_SMTP_PASSWORD. Your mail provider can read the links: see
     `raclette docs invitations-by-mail`.
     """
-    author = member_of(sender)
+    author = member_of(sender)  # splits "Name <address>"
     if not messages.is_address(author.email):
         raise ConfigError(f"--sender {sender!r} is not a mail address; give an ASCII address, or Name <address>")
     author = author._replace(name=unquote(author.name))
@@ -221,11 +229,13 @@ def mail(
     status, unused = _fetch_unused_links(invitations, rpc)
     warn_if_sample(status)  # the organiser may be a sample account, whose key is public
     for page in sorted({one.page for one in unused.values()}):
-        warn_if_local(page)
+        warn_if_local(page)  # voters on other machines cannot open a link to localhost
     voters = _links_to_resend(again, invitations, unused, links) if again else unused
     journal_path = (links if links.is_dir() else links.parent) / f"{invitations[0].link.name}-mail.journal"
+    # --remind without --round is round 1. Opening the journal also locks its folder against other commands.
     with open_journal(journal_path, round_ or int(remind)) as journal:
         mailing = Mailing(voters, status, letter, author, journal, is_repeat=bool(again))
+        # Parsing may prompt for the password, so it is done only if there is something to send.
         smtp_server = (
             _parse_server(server, tls, "" if no_login else user or author.email) if mailing.remaining() else None
         )
@@ -234,7 +244,7 @@ def mail(
                 _send(mailing, smtp_server, pause, test=test, yes=yes)
             elif test:
                 warn("no test was sent, since no voter remains to be mailed")
-        finally:
+        finally:  # after an error or Ctrl-C, too, the organiser must learn who was mailed
             _report(mailing, len(invitations) - len(unused), json)
     if not test and (undelivered := len(mailing.remaining()) + len(mailing.in_state(UNCERTAIN))):
         fail(f"messages that the mail server refused or did not confirm: {undelivered:,}")

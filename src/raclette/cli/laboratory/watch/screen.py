@@ -1,4 +1,9 @@
-"""The Textual app of `raclette sim --watch`, which advances a simulation and redraws it on a timer."""
+"""The terminal UI of `raclette sim --watch`, which shows a simulated network of nodes while it runs.
+
+The simulation has a virtual clock (`world.kernel.now`, in ns), and advances in *steps* of at most `SLICE_NS`. It shares
+the UI's thread: on each timer tick, `_frame` runs the steps that the chosen speed calls for, and then redraws.
+`drawing` makes the panels' contents from the simulated nodes (`world`) and the run's growing history (`record`).
+"""
 
 from time import perf_counter
 from typing import ClassVar
@@ -25,7 +30,11 @@ _SMOOTHING = 0.8
 
 
 class WatchApp(App[SimReport]):
-    """Live view of a recording `simulation`. Returns its report, or None if the user quit before the end."""
+    """Live view of a `simulation` that was created with record=True.
+
+    Textual calls `compose` and `on_mount` at the start, and `action_NAME` for a key in BINDINGS (key, NAME, label).
+    The inherited `run` returns what is passed to `exit`: the report, or None if the user left before the end.
+    """
 
     CSS = """
     #tree { height: auto; max-height: 12; border: round $primary; padding: 0 1; }
@@ -52,18 +61,18 @@ class WatchApp(App[SimReport]):
         self.title = title
         self.simulation = simulation
         self.record: RunRecord = simulation.record
-        self.report: SimReport | None = None
-        self.has_quit = False
+        self.report: SimReport | None = None  # None until the simulation ends; the screen then stays open
+        self.has_quit = False  # set by q but not by Ctrl-C, so that `watch` can tell them apart
         self.paused = False
         self.speed = START_SPEED_INDEX
-        self._steps = simulation.steps()
+        self._steps = simulation.steps()  # a generator: each `next` runs one step
         self._backlog_s = 0.0  # virtual seconds by which the run lags behind the chosen speed
-        self._shown_until_ns = -1  # virtual time up to which events have been shown
-        self._last_sample = (perf_counter(), 0, 0)  # (real seconds, virtual ns, event count)
+        self._shown_until_ns = -1  # the news panel is complete up to this virtual time; -1 lets it show time 0
+        self._last_sample = (perf_counter(), 0, 0)  # (real seconds, virtual ns, simulator events) at the last draw
         self._rates = (0.0, 0.0)  # (virtual seconds, events) per real second
 
     def compose(self) -> ComposeResult:
-        """Lay out the tree on top, nodes on the left, traffic and events on the right."""
+        """Lay out the block tree above the nodes, the message counts and the news (faults and reorganisations)."""
         yield Header(show_clock=False)
         yield Static(id="status")
         yield Static(id="tree")
@@ -80,7 +89,7 @@ class WatchApp(App[SimReport]):
         for name in ("node", "state", "head", "final", "engine"):
             table.add_column(name, key=name)
         for row in drawing.nodes(self.simulation.world, self.record):
-            table.add_row(*row, key=row[0])
+            table.add_row(*row, key=row[0])  # `_draw` finds the row by this key, the node's number
         self.set_interval(FRAME_S, self._frame)
         self._draw()
 
@@ -91,13 +100,13 @@ class WatchApp(App[SimReport]):
         self.paused = not self.paused
 
     def action_step(self) -> None:
-        """Run one slice of virtual time, and pause."""
+        """Run one step, and pause."""
         self.paused = True
         self._step()
         self._draw()
 
     def action_speed(self, by: int) -> None:
-        """Change the speed by `by` steps."""
+        """Move `by` entries along SPEEDS, stopping at either end."""
         self.speed = max(0, min(len(SPEEDS) - 1, self.speed + by))
 
     async def action_quit(self) -> None:
@@ -118,6 +127,7 @@ class WatchApp(App[SimReport]):
         pace = SPEEDS[self.speed]
         self._backlog_s = min(self._backlog_s + pace * FRAME_S, pace)  # catch up at most one real second
         deadline = perf_counter() + BUSY_S
+        # A step may overshoot and make the backlog negative. Frames then run no step until it is positive again.
         while self.report is None and perf_counter() < deadline and (pace == 0 or self._backlog_s > 0):
             before = self.simulation.world.kernel.now
             self._step()
@@ -125,7 +135,8 @@ class WatchApp(App[SimReport]):
         self._draw()
 
     def _step(self) -> None:
-        # `self` is only a sentinel for the end of the steps.
+        """Run one step. If none is left, run the final checks and set `report`."""
+        # The generator yields None, so `self` serves as the sentinel for its end.
         if self.report is None and next(self._steps, self) is self:
             self.report = self.simulation.finish()
 
@@ -138,6 +149,7 @@ class WatchApp(App[SimReport]):
         status = drawing.status_line(record, now, world.kernel.events)
         status.append(Text("\n" + self._state(), style=self._colour()))
         self.query_one("#status", Static).update(status)
+        # The panel's border and padding take 4 columns.
         self.query_one("#tree", Static).update(drawing.tree(record, max(40, self.size.width - 4)))
         table = self.query_one("#nodes", DataTable)
         for row in drawing.nodes(world, record):
@@ -153,6 +165,7 @@ class WatchApp(App[SimReport]):
 
     def _state(self) -> str:
         if self.report is not None:
+            # `agreed` means that no checker has found a violation of any property.
             first = self.report.violations[0] if self.report.violations else {}
             verdict = (
                 "every property held"
@@ -185,7 +198,8 @@ class WatchApp(App[SimReport]):
 def watch(simulation: Simulation, title: str) -> SimReport | None:
     """Show the simulation until the user quits.
 
-    Raises Misuse if it does not record, KeyboardInterrupt on other exits.
+    Returns None if q was pressed before the end. Any other early exit raises KeyboardInterrupt. Raises Misuse if the
+    simulation does not record.
     """
     app = WatchApp(simulation, title)
     report = app.run()
