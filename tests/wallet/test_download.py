@@ -14,6 +14,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import NameOID
 
+from raclette.dev.fork.node import ForkClient, ForkError
 from raclette.wallet import download
 from raclette.wallet.download import Downloader, NotFetched, kind_of
 
@@ -205,5 +206,20 @@ def test_https_checks_certificate_for_name_in_link(tmp_path: Path, monkeypatch: 
             assert got == b"hello"
             with pytest.raises(NotFetched, match="certificate verify failed"):
                 await downloader.fetch(f"https://other.example:{port}/", 5, got.extend)
+
+    asyncio.run(run())
+
+
+@pytest.mark.parametrize("scheme", ["https", "HTTPS", "Https"])
+def test_fork_client_checks_the_certificate_however_the_scheme_is_written(scheme: str, tmp_path: Path) -> None:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(certificate_for("files.example", tmp_path))
+
+    async def run() -> None:
+        async with await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0, ssl=context) as server:
+            client = ForkClient(f"{scheme}://127.0.0.1:{server.sockets[0].getsockname()[1]}")
+            with pytest.raises(ForkError, match="CERTIFICATE_VERIFY_FAILED"):
+                await client.ask("eth_chainId")
+            await client.close()
 
     asyncio.run(run())

@@ -237,7 +237,7 @@ class ForkClient:
 
         if self._http is None:
             # Plain HTTP needs no certificates, and False spares loading them.
-            tls_context = httpx.create_ssl_context() if self.url.startswith("https") else False
+            tls_context = False if self.url.lower().startswith("http:") else httpx.create_ssl_context()
             headers = {"content-type": "application/json"}
             timeout = httpx.Timeout(ANSWER_S, connect=CONNECT_S)
             self._http = http_client(self.url, headers=headers, timeout=timeout, verify=tls_context)
