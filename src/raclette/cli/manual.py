@@ -1,7 +1,8 @@
 """Finds, splits and searches the manual's files for the command `raclette docs`.
 
 A *topic* is the name under which the user asks for a file: a page's file stem in lower case, the folder's name for a
-README, or an example's whole file name.
+README, or an example's whole file name. So docs/reference/settings.md is "settings", and its heading "RPC" is
+"settings#rpc", where "rpc" is the *anchor*. Topics have no path, so of two files with one topic only the last is found.
 """
 
 import os
@@ -21,10 +22,12 @@ _PACKAGE = Path(__file__).parents[1]
 # The copy that a build made, else the checkout of an editable installation.
 ROOT = _PACKAGE / MANUAL_FOLDER if (_PACKAGE / MANUAL_FOLDER).is_dir() else _PACKAGE.parents[1]
 _PATTERNS = ("*.md", "LICENSE", "docs/**/*.md", "spec/**/*.md", "examples/**/*.*")
+# A fenced code block, up to the line that repeats its opening backticks.
 _FENCE = r"^ *(?P<fence>`{3,})[^`\n]*\n(?s:.*?)^ *(?P=fence) *$"
 # Fenced code is matched too, so that a comment inside it is not taken for a heading.
 _HEADING = re.compile(rf"{_FENCE}|^(?P<level>#{{1,6}}) +(?P<title>.+)$", re.M)
-# Code is matched too, so that what looks like a link inside it stays as it is.
+# Matches one of: code (so that what looks like a link inside it is skipped); an HTML `comment`; or [`label`](`target`),
+# where `picture` is "!" for an image. A target with ":" counts as an external URL.
 _LINK = re.compile(
     rf"{_FENCE}|`[^`\n]+`|(?P<comment><!--(?s:.*?)-->\n*)"
     r"|(?P<picture>!?)\[(?P<label>(?:`[^`\n]+`|[^\[\]`])*)\]\((?P<target>[^)\s]+)\)",
@@ -81,7 +84,7 @@ def topics() -> dict[str, Path]:
 
 
 def contents() -> dict[str, list[Entry]]:
-    """Return the entries of each part of the front page, which is also the site's navigation."""
+    """Return the table of contents: the entries under each heading of docs/index.md."""
     index = topics()["index"]
     return {
         part.title: [
@@ -93,11 +96,11 @@ def contents() -> dict[str, list[Entry]]:
 
 
 def sections(text: str) -> list[Section]:
-    """Split Markdown at its headings. Anchors are those of GitHub and of the site."""
+    """Split Markdown at its headings. Text before the first is dropped. Anchors follow GitHub's rules."""
     headings = [found for found in _HEADING.finditer(text) if found["level"]]
     ends = [found.start() for found in headings[1:]] + [len(text)]
     found, slug_counts = [], Counter[str]()
-    for heading, end in zip(headings, ends, strict=False):
+    for heading, end in zip(headings, ends, strict=False):  # without headings, `ends` still has one item
         title = _labels_only(heading["title"]).replace("`", "").strip()
         slug = re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-")
         anchor = f"{slug}-{slug_counts[slug]}" if slug_counts[slug] else slug
@@ -110,10 +113,12 @@ def read(name: str) -> tuple[Path, str]:
     """Return the file and the text of `TOPIC` or `TOPIC#ANCHOR`. Raises Misuse with similar names."""
     topic, _, anchor = name.lower().partition("#")
     *folders, stem = topic.removesuffix(".md").split("/")
-    # Resolve aliases twice: first the page's name, then "page#section", since a section may have moved on its own.
+    # `OTHER_NAMES` maps an alias to "page" or "page#section"; such a section overrides the user's anchor. Look up the
+    # page's name first, and then "page#section", since a section may have moved on its own.
     stem, _, section = OTHER_NAMES.get(re.sub("[ _]", "-", stem), stem).partition("#")
     location = f"{stem}#{section or anchor}"
     stem, _, anchor = OTHER_NAMES.get(location, location).partition("#")
+    # Folders in the name are ignored, except that "FOLDER/README.md" means the topic FOLDER.
     file = topics().get(folders[-1] if stem == "readme" and folders and folders[-1] in topics() else stem)
     if file is None:
         raise Misuse(
@@ -160,6 +165,7 @@ def with_topics(file: Path, text: str) -> str:
         if target not in topics().values():
             return f"{label} (`{target}`)"
         command = f"`raclette docs {topic_of(target)}{mark}{anchor}`"
+        # A label that only names the file adds nothing to the command.
         return command if label.strip("`").endswith(target.name) else f"{label} ({command})"
 
     return _LINK.sub(rewrite, text)
@@ -170,14 +176,14 @@ def search(words: Sequence[str]) -> list[Match]:
     wanted = [word.lower() for word in words]
     ranked = []
     for topic, file in topics().items():
-        if topic == "index":
+        if topic == "index":  # the table of contents
             continue
         text = file.read_text("utf-8")
         for part in sections(text) if file.suffix == ".md" else [Section("", 1, file.name, text)]:
             plain = _labels_only(part.text)
             counts = [plain.lower().count(word) for word in wanted]
             if all(counts):
-                name = topic if part.level == 1 else f"{topic}#{part.anchor}"
+                name = topic if part.level == 1 else f"{topic}#{part.anchor}"  # level 1 is the page's title
                 title_hits = sum(word in f"{topic} {part.title}".lower() for word in wanted)
                 # Sort by words in the title, then by having the exact phrase, then by the count of the rarest word.
                 rank = (-title_hits, " ".join(wanted) not in plain.lower(), -min(counts))
@@ -190,6 +196,7 @@ def _excerpt(text: str, words: Sequence[str]) -> str:
     lines = [" ".join(line.split()) for line in text.splitlines()[1:] if line.strip()]
     line = max(lines, key=lambda one: sum(word in one.lower() for word in words), default="")
     first = min((line.lower().find(word) for word in words if word in line.lower()), default=0)
+    # Begin at a word boundary, about a third of the excerpt before the first hit.
     start = line.rfind(" ", 0, max(0, first - _EXCERPT_CHARACTERS // 3)) + 1
     end = start + _EXCERPT_CHARACTERS
     return "… " * (start > 0) + line[start:end] + "…" * (end < len(line))
@@ -201,4 +208,5 @@ def _labels_only(text: str) -> str:
 
 
 def _resolve_link(file: Path, path: str) -> Path:
+    """Return the file that a link in `file` points to. `path` is empty for a link within the page."""
     return Path(os.path.normpath(file.parent / path)) if path else file

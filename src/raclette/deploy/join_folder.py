@@ -5,8 +5,9 @@ is filled, with the configuration last. Nothing is overwritten.
 
 - The *source* is the node or *tracker* (a server that lists peers) at the address that the user typed. `source.node`
   is that address with its id, `source.ip` the resolved host, and `source.seed` our private key for the connection.
-- `source.first` is the source's first reply. Its `peers` go into the configuration, while its `nodes`, which only a
-  tracker sends, are merely asked for blocks or a snapshot. Its own field `first` is the oldest block on offer.
+- `source.first` is the source's first reply, a `GenesisPart`: the start of the genesis file, and facts about the chain.
+  Its `peers` go into the configuration; its `nodes`, which only a tracker sends, are just asked for blocks or
+  snapshots.
 - A chain's *fingerprint* is the hash of block 0. The wallet *pins* it, to recognise the chain at an RPC address.
 - A *term* is the period of one validator set. A *reset*, stored as a `Border`, begins a term without a vote. Nothing
   proves a reset, so the user must supply its file.
@@ -135,8 +136,9 @@ def join_network(
     if not (fits_trusted and fits_fingerprint):
         raise PeerFault("wrong-genesis", f"its chain has fingerprint 0x{chain.genesis_hash.hex()}, not the given one")
     resets = [read_reset(file, chain.genesis_hash) for file in reset_files]
-    # Without --folder, this chain may take over the ports of other sample chains in default folders. None forbids it.
-    successor = None if folder else chain
+    # For `reserved_ports`, which keeps the new node off the ports of other nodes, even stopped ones. Given a chain, it
+    # leaves out the nodes of other sample chains in default folders. With --folder it gets None, and leaves out none.
+    port_reusing_chain = None if folder else chain
     folder = folder or default_folder(chain)
     if sync.file is not None:
         check_file(sync.file, chain.genesis_hash)  # a snapshot file that the user supplies
@@ -156,6 +158,7 @@ def join_network(
             user.say(f"warning: {warning}")
         return _sync_node(joined, source, sync, user)
     # Otherwise, build a new node in a draft folder.
+    # The reply's field `first` is the oldest block that the source offers: 1 with the full history, 0 if unknown.
     source_has_pruned = source.first.first > 1
     if source_has_pruned and not sync.full_history:
         refuse_on_windows(f"joining by a snapshot, since {source_address} has pruned its blocks,")
@@ -181,7 +184,7 @@ def join_network(
             write_reset(draft / DATA, chain.genesis_hash, reset)
         name = name or f"{socket.gethostname().partition('.')[0][:_HOST_CHARS] or 'node'}-{node_id.hex()[:_ID_DIGITS]}"
         owner = _account(wallet, account, user)
-        taken_ports = reserved_ports(wallet.folder, target, successor)
+        taken_ports = reserved_ports(wallet.folder, target, port_reusing_chain)
         _write_config(draft, genesis, source, name, owner, taken_ports, trusted, mines=mines)
         load_config(NodeConfigFile, draft / CONFIG)  # only to validate the new file
     if uses_waiting_key:
@@ -190,7 +193,8 @@ def join_network(
     with suppress(OSError), (wallet.folder / JOINED).open("ab") as folder_list:
         folder_list.write(os.fsencode(target) + b"\n")
     joined = _load_node(folder, chain)._replace(is_new=True)
-    # Pin the chain, and tie the node's RPC URL to it. A URL of another chain is taken over only from a sample chain.
+    # Pin the chain, and tie the node's RPC URL to it. `keeps_for_another` is True if the wallet has tied that URL to
+    # another chain that is not a sample chain. Only the user may reassign it then.
     try:
         pins, url = Pins(wallet.folder), f"http://{joined.config.rpc.listen}"
         is_taken = pins.keeps_for_another(url, chain.genesis_hash)
@@ -204,7 +208,8 @@ def join_network(
 
 def _sync_node(joined: Joined, source: GenesisSource, options: SyncOptions, user: Dialogue) -> Joined:
     """Let `sync_state` fetch a snapshot if one applies, from any known peer; return `joined` with the result."""
-    # A node that the source lists at a loopback address is on the source's machine. Take each node's likeliest host.
+    # A node that the source lists at a loopback address is on the source's machine. `hosts_to_dial` allows for that,
+    # and puts the likeliest host first. Its "" means that we do not know from where a tracker saw the node connect.
     listed = (node._replace(host=hosts_to_dial(node.host, "", source.ip)[0]) for node in source.first.nodes)
     from_source = _reachable((*listed, *source.first.peers), is_here=is_loopback(source.ip))
     peers = _reachable((*from_source, *joined.config.peers), is_here=True)  # our own loopback peers are valid
@@ -244,7 +249,7 @@ def _check_resets(source: GenesisSource, accepted: Sequence[Border], remedy: str
     """
     for reset in map(Border.decode, source.first.resets):
         if not reset.is_reset:
-            raise PeerFault("bad-genesis-part", "a reset with a certificate")
+            raise PeerFault("bad-genesis-part", "a reset with a certificate")  # the code for an invalid `GenesisPart`
         if reset not in accepted:
             term = reset.record.number
             raise ConfigError(
@@ -502,6 +507,10 @@ def _write_config(
 def _find_tracker(source: GenesisSource) -> tuple[PeerAddress | None, str]:
     """Return (the tracker's address as seen from this machine, or None; the host at which the new node listens).
 
+    There is at most one tracker, with two addresses. `source.first.tracker` is what the source reports: the tracker
+    that a node uses, or a tracker's own listen address, such as 0.0.0.0. `source.tracker` is the same for a node, but
+    for a tracker it is the address that we dialled.
+
     Whoever reaches the tracker must reach the node too. `listen_host(host)` gives loopback for a loopback host, all
     IPv4 interfaces for an IPv4 address, and otherwise EVERYWHERE, which accepts both IP versions.
     """
@@ -514,8 +523,9 @@ def _find_tracker(source: GenesisSource) -> tuple[PeerAddress | None, str]:
             answer = asyncio.run(contact(host, tracker.port, source.seed))
             if answer.node.node_id == tracker.node_id:
                 source = answer
-    if source.is_tracker and source.first.tracker is not None:
-        # `source.first.tracker.host` is where the tracker itself listens.
+    if source.is_tracker and source.first.tracker is not None:  # the second test only narrows the type
+        # For a remote tracker this is `listen_host` of the dialled host. For one that we reach on loopback, the node
+        # listens on all interfaces if the tracker does, and otherwise on loopback.
         return source.node, listen_host_of_member(source.ip, source.first.tracker.host, source.node.host)
     if tracker is None or is_loopback(tracker.host):
         # No tracker, or one known only by a loopback address, which is of use only if the source is on this machine.

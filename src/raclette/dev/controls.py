@@ -3,6 +3,10 @@
 `rpc_table` registers them. The handlers' docstrings appear in the RPC reference. A handler that changes the chain's
 settings or pool directly calls `persist`, which writes them to the database.
 
+`DevChain` holds the blocks, the pool of pending transactions and the clock. `DevBackend` decides when to mine: for each
+transaction (*automine*), at an interval of real time, or on request. A block's timestamp is a separate matter. It
+follows the clock, unless `clock.fixed` sets it for the next block, or `clock.step` sets its distance from the parent's.
+
 Source: the references of Anvil (`anvil_*`), Hardhat (`hardhat_*`) and Ganache (`evm_*`).
 Where these differ, Anvil's behaviour applies.
 """
@@ -34,21 +38,22 @@ from raclette.rpc.parameter_types import ADDRESS, BOOLEAN, HASH, BlockRef
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter
 
-# Mining intervals up to this are seconds; larger ones are milliseconds, as in Hardhat.
+# Anvil's clients give the mining interval in seconds, and Hardhat's in milliseconds, under one method name. Values up
+# to this count as seconds, and larger ones as milliseconds.
 INTERVAL_MAX = 100
 # From this number on a time is in milliseconds: in seconds, it would be the year 5138.
 MILLISECONDS_MIN = 10**11
 
 
 class Controls:
-    """Handlers of the time, mining and snapshot methods."""
+    """The handlers. Each gets the request's `Context`, then the parsed parameters that `register` lists for it."""
 
     def __init__(self, backend: DevBackend, signing: Signing) -> None:
         self._backend, self._signing = backend, signing
 
     @property
     def _dev(self) -> DevChain:
-        return self._backend.dev
+        return self._backend.dev  # not cached, since a reset of the chain replaces it
 
     # Time
 
@@ -110,7 +115,7 @@ class Controls:
         await self.evm_mine(context, wanted)
         numbers = range(before + 1, self._dev.head.number + 1)
         blocks = [await block_by_ref(context, BlockRef(number=number), full=True) for number in numbers]
-        return [orjson.Fragment(block.text) for block in blocks if block is not None]
+        return [orjson.Fragment(block.text) for block in blocks if block is not None]  # `text` is already JSON
 
     async def mine(self, _: Context, blocks: int, interval: int) -> None:
         """Mine `blocks` blocks whose timestamps are `interval` seconds apart."""
@@ -210,6 +215,7 @@ class Controls:
         """Replace the newest `depth` blocks with as many new ones that contain these transactions."""
         removed = self._dev.go_back(self._check_depth(depth))
         self._backend.publish_reverted(removed)
+        # Pause automine, or each replacement would get its own block. `block_index` 0 is the first new block.
         automine, self._backend.automine = self._backend.automine, False
         try:
             for index in range(depth):
@@ -221,6 +227,7 @@ class Controls:
             self._backend.automine = automine
 
     async def _send(self, context: Context, transaction: Any) -> None:
+        """Submit a replacement: a dict of fields as for `eth_sendTransaction`, or a signed transaction's bytes."""
         if isinstance(transaction, dict):
             await self._signing.send_unsigned(context, transaction)
             return
@@ -230,7 +237,7 @@ class Controls:
             raise refusal(refused) from None
 
     def _check_depth(self, depth: int) -> int:
-        blocks = self._dev.head.number - self._dev.chain.genesis.number
+        blocks = self._dev.head.number - self._dev.chain.genesis.number  # on a fork, genesis need not be block 0
         if depth > blocks:
             raise invalid_parameters(
                 f"invalid argument 0: cannot remove {depth} blocks; this chain has mined only {blocks}"
@@ -238,11 +245,12 @@ class Controls:
         return depth
 
     def register(self, table: MethodTable) -> None:
-        """Add these methods to the table, each as `TOOL_name` for every tool that is listed."""
+        """Add these methods to the table, once per prefix: "evm anvil", "revert" gives evm_revert and anvil_revert."""
 
         def add(tools: str, name: str, handler: Any, *parameters: Parameter, returns: str = "null") -> None:
             register_prefixed(table, tools, name, handler, *parameters, returns=returns)
 
+        # Parameter(name, type, default); without a default it is required. `returns` is only text for the reference.
         address, wanted = Parameter("address", ADDRESS), Parameter("wanted", BOOLEAN)
         seconds, timestamp = Parameter("seconds", TIME), Parameter("timestamp", TIME)
         mine_options = Parameter("wanted", MINE_OPTIONS, MineOptions())

@@ -2,7 +2,12 @@
 
 A summary is a `Story`, such as `(AccountRef(ann), " paid ", AccountRef(bo), " ", Coins(5))`. The first part is the
 sender, and the second begins with a verb that must be in `_INFINITIVES`. The private helpers return the sentence
-without the sender. A transaction's `detail` is its ledger's decoded form.
+without the sender.
+
+A *ledger* is a chain's application. It decodes a transaction into `detail`: an `EthereumTransaction`, a `Spend` of
+UTXOs, or an `Entry` of signed data. An Ethereum transaction uses a built-in feature, such as names or elections, by
+sending data to that feature's *system address* (`*_ADDRESS`). `transaction_stories.story_of` chooses between the two
+entry points, `summarise` and `summarise_treasury`.
 """
 
 from contextlib import suppress
@@ -78,7 +83,7 @@ EXCERPT_CHARS = 60
 
 
 class AccountRef(NamedTuple):
-    """An account."""
+    """An account, which a page can show as a link."""
 
     address: bytes
 
@@ -128,6 +133,7 @@ def summarise(
         case Spend() as spend:
             return AccountRef(spend.owner), *_summarise_spend(spend)
         case Entry() as entry:
+            # An entry with a special prefix changes permissions. For any other, `change_data` is None.
             action = _summarise_permission_change(change_data(transaction), ledger) or (
                 " wrote ",
                 Quoted(excerpt(entry.data)),
@@ -151,15 +157,15 @@ def summarise_treasury(transaction: Transaction) -> Story:
             return sender, f" created {counted} with ", Coins(amount), " of starting money"
         case treasury.Join(member):
             return sender, " admitted ", AccountRef(member), " by invitation"
-        case treasury.Recover(old, new):
+        case treasury.Recover(old, new):  # a recovery moves the account of a lost key to a new key
             return sender, " proposed the recovery of ", AccountRef(old), " by the key ", AccountRef(new)
         case treasury.Refuse():
             return sender, " refused a recovery"
         case treasury.Cancel(old):
             return sender, " cancelled the recovery of ", AccountRef(old)
-        case treasury.Claim(old):
+        case treasury.Claim(old):  # completes a recovery
             return sender, " took over ", AccountRef(old)
-        case None:
+        case None:  # no data: a plain payment into the treasury's reserve
             return sender, " withdrew ", Coins(transaction.detail.value), " from circulation"
         case _:
             assert_never(action)
@@ -200,6 +206,7 @@ def _summarise_ethereum(
     token: Token | None,
     ledger: Ledger | None,
 ) -> Story:
+    """Summarise by the first rule that fits. System addresses come before the rules for any recipient."""
     if detail.to is None:
         return " created the contract ", AccountRef(created_address(transaction.sender, detail.nonce))
     if detail.to == directory.DIRECTORY_ADDRESS:
@@ -211,13 +218,14 @@ def _summarise_ethereum(
         return change
     if detail.to == POLL_ADDRESS and (ledger is None or ELECTIONS in capabilities_of(ledger)):
         return _summarise_election_action(detail.data, transaction.sender)
-    # On the ledger `community`, a `PartTransaction` is one that an embedded ledger handles.
+    # The next two addresses are special only on the ledger `community`, which combines several ledgers (its parts) and
+    # decodes their transactions as `PartTransaction`.
     if isinstance(transaction, PartTransaction) and detail.to == ENTRIES_ADDRESS:
         return " wrote ", Quoted(excerpt(detail.data))
     if isinstance(transaction, PartTransaction) and detail.to == NOTARY_ADDRESS:
         return " stamped a file with the SHA-256 ", Quoted(detail.data.hex())
     payment: Story = (" paid ", AccountRef(detail.to), " ", Coins(detail.value))
-    if is_sealed(detail.data):
+    if is_sealed(detail.data):  # the data is an encrypted message
         memo: Story = (" sent ", AccountRef(detail.to), " an encrypted message")
         return (*payment, ", with an encrypted message") if detail.value else memo
     if only_authorizes(detail):
@@ -240,6 +248,7 @@ def _summarise_permission_change(data: bytes | None, ledger: Ledger | None) -> S
     except Refused:
         return ()
     action = f" granted {', '.join(names)} to " if is_grant else f" revoked {', '.join(names)} from "
+    # `names` are permissions. Their holders, `first` and `others`, are node ids for CONNECT, and otherwise accounts.
     subject = f"node 0x{first.hex()[:8]}…" if permissions.CONNECT in names else AccountRef(first)
     return action, subject, *([f" and {len(others)} more"] if others else [])
 
@@ -265,6 +274,7 @@ def _summarise_token_call(call: Decoded, token: Token, contract: bytes) -> Story
 
 
 def _summarise_election_action(data: bytes, sender: bytes) -> Story:
+    """Summarise an action in the election `name`. Those from `secret` belong to elections with encrypted ballots."""
     try:
         action = decode_action(data, sender)
     except Refused:
@@ -324,9 +334,9 @@ def _summarise_spend(spend: Spend) -> Story:
 
 def _summarise_request(request: Request) -> Story:
     match request:
-        case RollChange(node_id):
+        case RollChange(node_id):  # a change of the validator registry; an empty id leaves it
             return (" registered a validator",) if node_id else (" deregistered a validator",)
-        case directory.Entry(_, name):
+        case directory.Entry(_, name):  # (public key, name); unrelated to the `Entry` of signed data
             return " registered the name ", Quoted(name)
         case _:
             assert_never(request)

@@ -1,10 +1,12 @@
 """Queries of the address index: an account's transactions, token transfers and contract creations.
 
-Index rows are only hints (`raclette.chain.address_index`): each is verified against the chain, and skipped if stale.
+The index (`raclette.chain.address_index`) saves a scan of all blocks. It keeps the rows of reverted blocks, so rows are
+only hints: `find` checks each against the chain and yields `IndexHit`s, which the functions at the end render as JSON.
 
 A row says that a transaction *mentions* an address in some way, its *kind*: SENT for the sender, MET for any other
-party, and so on. Its `Place` is (block `number`, `position` in the block, `log` index within the transaction). Blocks
-below `view.first` are pruned.
+party, and so on. Its `Place` is (block `number`, `position` in the block, `log` index within the transaction). `places`
+scans the rows in a range. `view` reads the node's live chain, which can change at each `await`; its blocks below
+`view.first` are pruned. `index.reached` is the last indexed block.
 """
 
 import asyncio
@@ -45,7 +47,7 @@ class IndexHit(NamedTuple):
     block: Block
     place: Place
     transaction: Transaction
-    receipts: Sequence[Receipt]
+    receipts: Sequence[Receipt]  # of the whole block
 
     @property
     def receipt(self) -> Receipt:
@@ -59,7 +61,7 @@ class IndexHit(NamedTuple):
 
     @property
     def log(self) -> Log:
-        """The log that mentions the address."""
+        """The log that mentions the address. Valid only for the kinds that come from logs, such as token transfers."""
         return self.receipt.logs[self.place.log]
 
 
@@ -73,7 +75,8 @@ def knows_receivers(context: Context) -> bool:
     """Return whether the index is nearly up to date and also lists the transactions that an account has received."""
     index, view = index_of(context), context.view
     is_current = index is not None and view.head.number - index.reached <= BEHIND_MAX
-    # Receivers are indexed only if the ledger replaces the default `mentions`.
+    # A ledger's optional method `mentions` names the parties besides the sender. `OptionalMembers()` has the defaults,
+    # so this tests whether the ledger defines its own.
     return is_current and optional_members(view.ledger).mentions is not OptionalMembers().mentions
 
 
@@ -94,7 +97,7 @@ async def blocks_mentioning(reader: Reader, addresses: Iterable[bytes], first: i
         if number > previous:
             previous = number
             yield number
-        else:
+        else:  # nothing new to yield, but let other tasks run
             await asyncio.sleep(0)
         heapreplace(heap, (next_block(address, number + 1), address))
 
@@ -105,7 +108,7 @@ async def up_to_date(context: Context) -> Reader:
     if index is None:
         raise server_error("this node has no address index: set index = true under [node] in node.toml")
     deadline, head = time.monotonic() + CATCH_UP_S, context.view.head.number
-    # `reached` is the last indexed block. `turn` indexes a small batch, and returns False if nothing is left.
+    # `turn` indexes a small batch, and returns False if nothing is left.
     while (reached := index.reached) < head and index.turn():
         if time.monotonic() > deadline or (head - reached > BEHIND_MAX and not index.on_demand):
             raise server_error(f"the index is still being built: it has {reached + 1} of {head + 1} blocks")
@@ -130,8 +133,8 @@ async def find(
     client: by adding `first_block` to its response, or by raising Pruned.
     """
     view, mentions_in = context.view, mention_finder(context.view.ledger)
-    decode = view.decode if isinstance(view, SnapshotView) else view.ledger.decode
-    block, receipts = None, tuple[Receipt, ...]()
+    decode = view.decode if isinstance(view, SnapshotView) else view.ledger.decode  # the same result, but cached
+    block, receipts = None, tuple[Receipt, ...]()  # reused while the rows stay in one block
     reader, last_yielded = await up_to_date(context), None
     for place in places(reader, kinds, address, max(first, Place(view.first, 0)), end, newest=newest):
         await asyncio.sleep(0)
@@ -144,6 +147,7 @@ async def find(
         if header is None or block is None or place.position >= len(receipts):
             continue  # a stale row: the chain has no transaction at this place
         transaction = decode(block.transactions[place.position])
+        # After a reorganisation another transaction may be at this place, so compute its mentions again.
         mentions = mentions_in(transaction, receipts[place.position])
         if any(Mention(kind, address, place.log) in mentions for kind in kinds):
             last_yielded = place.number, place.position
@@ -155,7 +159,7 @@ def first_block(context: Context) -> dict[str, int]:
 
     Older blocks are missing if they were pruned, or if this chain was forked from another one.
     """
-    forked_at = context.view.genesis.number
+    forked_at = context.view.genesis.number  # 0 unless a development chain continues a remote chain
     first = max(context.view.first, forked_at + 1 if forked_at else 0)
     return {"first": first} if first else {}
 
@@ -169,10 +173,10 @@ async def first_of(hits: AsyncIterator[IndexHit]) -> IndexHit | None:
 
 def full_receipt(hit: IndexHit, *, logs: bool = True) -> dict[str, Any]:
     """Render the receipt with its block's timestamp."""
-    block, (_, index, _), transaction, receipts = hit
-    numbered = enumerate(hit.receipt.logs, hit.logs_before)
-    logs_json = [log_json(log, log_index, block, index) for log_index, log in numbered] if logs else None
-    receipt = receipt_json(transaction, hit.receipt, block.header, index, gas_used(receipts, index), logs_json)
+    block, (_, position, _), transaction, receipts = hit
+    numbered = enumerate(hit.receipt.logs, hit.logs_before)  # JSON-RPC numbers logs across the whole block
+    logs_json = [log_json(log, log_index, block, position) for log_index, log in numbered] if logs else None
+    receipt = receipt_json(transaction, hit.receipt, block.header, position, gas_used(receipts, position), logs_json)
     return {**receipt, "timestamp": block.header.timestamp}
 
 
@@ -182,7 +186,7 @@ def short_receipt(hit: IndexHit) -> dict[str, Any]:
 
 
 def transfers_json(hit: IndexHit) -> list[dict[str, Any]]:
-    """Render the log's token transfers, one entry per token id."""
+    """Render the log's token transfers, one entry per token id; the id is None for ERC-20."""
     transfer = decode_token_transfer(hit.log)
     if transfer is None:
         return []

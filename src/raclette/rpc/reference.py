@@ -1,4 +1,9 @@
-"""Generator of the reference of a node's RPC methods, from the method table."""
+"""Generates the Markdown reference of a node's JSON-RPC, which `make docs` writes through tools/references/rpc.py.
+
+The page has an introduction with the limits, the error codes, the parameter types (`Kind`), and a section per method.
+Methods come from the table that the server dispatches on: to change one's text (`Method.about`), edit its handler's
+docstring. Interpolated limits follow the code's defaults; all other prose here must be kept true by hand.
+"""
 
 import json
 import sys
@@ -27,6 +32,7 @@ from raclette.rpc.methods import method_table
 from raclette.rpc.parameter_types import ADDRESS, NEXT, BlockRef, Kind
 from raclette.rpc.table import REQUIRED, Method, Parameter
 
+# Prefix of a method's name -> text of its chapter, in page order. Methods with any other prefix are left out.
 _NAMESPACES = {
     "web3": "Client information.",
     "net": "Network information.",
@@ -68,7 +74,9 @@ def reference() -> str:
 
 
 def _introduction() -> str:
-    # `CHANGES_PER_S` counts changes of the mempool. It is halved below, since each transaction enters and leaves.
+    """Return the opening and the limits. A backslash at the end of a line joins it to the next, as table rows need."""
+    # `CHANGES_PER_S`, `LONG_S` and `PARTS` configure the throttling of long requests on a busy node. The first counts
+    # changes of the mempool, so it is halved below: each transaction enters and leaves.
     config, limits = RpcConfig(), RpcLimits()
     return f"""# JSON-RPC reference
 
@@ -152,6 +160,7 @@ def _errors() -> str:
 
 
 def _kinds(methods: Iterable[Method]) -> str:
+    """Return the section on the parameter types that `methods` use. Of types with one name, the first is described."""
     used: dict[str, Kind] = {}
     for method in methods:
         for parameter in method.parameters:
@@ -172,24 +181,27 @@ def signature(method: Method) -> str:
 
 
 def _method(method: Method) -> str:
+    """Return a method's section. Its example reads "params → result", and either side may be missing."""
     text = [f"### `{method.name}`", signature(method), method.about]
     if parameter_notes := [f"- `{each.name}`: {each.about}" for each in method.parameters if each.about]:
         text.append("\n".join(parameter_notes))
     examples = [example(method)["params"]] if method.parameters else []
-    examples += [] if method.example is None else [method.example]
+    examples += [] if method.example is None else [method.example]  # `method.example` is a result
     if examples:
         text.append("Example: " + " → ".join(f"`{_dump(each)}`" for each in examples))
     return "\n\n".join(text) + "\n"
 
 
 def _parameter(parameter: Parameter) -> str:
+    """Format a parameter as "name: type = default", without the type if that only repeats the name."""
     kind = "" if parameter.kind.name == parameter.name else f": {parameter.kind.name}"
     default = "" if parameter.default is REQUIRED else f" = {_default(parameter.default)}"
     return f"`{parameter.name}`{kind}{default}"
 
 
 def _default(value: Any) -> str:
-    if isinstance(value, BlockRef):
+    """Format a default, which the table holds in parsed form, for the reader."""
+    if isinstance(value, BlockRef):  # a tag such as "latest"; NEXT is the default of estimates
         return "the next block" if value == NEXT else f"`{value.tag}`"
     if isinstance(value, bytes):
         value = "0x" + value.hex()
@@ -197,7 +209,7 @@ def _default(value: Any) -> str:
 
 
 def example(method: Method) -> dict[str, Any]:
-    """Return an example request for the method."""
+    """Return an example request, with each parameter's own example value, or else that of its type."""
     params = [p.kind.example if p.example is None else p.example for p in method.parameters]
     return {"jsonrpc": "2.0", "id": 1, "method": method.name, "params": params}
 

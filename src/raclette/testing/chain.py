@@ -2,6 +2,9 @@
 
 `Chain` checks a test's arguments and decodes the results. The work is done by its attribute `silent`, an
 `InProcessChain`: the development chain of `raclette dev` without a server. An `Interface` is a contract's parsed ABI.
+
+Tests can share a chain, because their changes are undone. `remember` makes a restore point (`Return`); the pytest
+plugin restores the chain after each test, and `ExampleIsolation` after each *example*, one input that Hypothesis tries.
 """
 
 import json
@@ -68,16 +71,18 @@ class Chain:
             timestamp=optional_checked_int("timestamp", timestamp),
             gas_limit=optional_checked_int("gas_limit", gas_limit),
         )
-        if not (isinstance(block, str) and block.strip()):
+        if not (isinstance(block, str) and block.strip()):  # a tag such as "finalized" passes unchanged
             block = optional_checked_int("block", block)
         self.silent = InProcessChain(StartOptions(plan, url=fork, block=block))
+        # Address -> private key of each funded account.
         self.keys = {key.address: "0x" + key.secret.hex() for key in keys_of(self._dev.genesis)}
         self.accounts = [self.account(address) for address in self.keys]
-        self._interfaces: dict[bytes, Interface] = {}
+        self._interfaces: dict[bytes, Interface] = {}  # by address, from `deploy` and `at`
         open_chains.add(self)
-        # Have the chain restored after each Hypothesis example and, under pytest, after each test.
+        # `silent` calls this hook before anything that can change the chain. Its first call in an example sets the
+        # restore point.
         self.silent.before_use = ExampleIsolation(self.remember).before_use
-        if (plugin := sys.modules.get("raclette.testing.plugin")) is not None:
+        if (plugin := sys.modules.get("raclette.testing.plugin")) is not None:  # loaded only under pytest
             plugin.keep_chains()
 
     @property
@@ -111,7 +116,7 @@ class Chain:
         compiled = _find_contract(what)
         data = compiled.code + encode_arguments(compiled.interface.constructor, values)
         created = self._transact(None, data, compiled.interface, **sent).result.created
-        return self._known(created or b"", compiled.interface)
+        return self._known(created or b"", compiled.interface)  # `created` is the address; a failure has raised
 
     def at(self, address: object, what: str | PathLike[str] | Mapping[str, Any] | list[Any]) -> Contract:
         """Return a proxy of an existing contract. `what` is as for `deploy`, or a bare ABI."""
@@ -158,6 +163,7 @@ class Chain:
         value: int = 0,
         gas: int | None = None,
     ) -> Outcome:
+        """Mine a transaction; `to` None creates a contract. Raises Reverted, decoded with `interface` first."""
         fields = self._fields(to, data, sender, value)
         outcome = self.silent.send(fields if gas is None else fields | {"gas": checked_int("gas", gas)})
         self._require(outcome.result, interface)
@@ -179,11 +185,11 @@ class Chain:
         """Raise Reverted if the call failed. Custom errors are decoded with all known ABIs, the callee's first."""
         if result.error is None:
             return
-        if result.error != "revert":
+        if result.error != "revert":  # such as out of gas: no data to decode, so use geth's message
             raise Reverted(words_of(result.error))
         known = [interface, *self._interfaces.values()] if interface else self._interfaces.values()
         reasons = (each.reason(result.output) for each in known)
-        reason = next(filter(None, reasons), None) or reason_of(result.output)
+        reason = next(filter(None, reasons), None) or reason_of(result.output)  # Solidity's built-in errors
         raise Reverted("execution reverted" if reason is None else reason, result.output)
 
     def _event(self, log: Log) -> Event:
@@ -220,7 +226,7 @@ class Chain:
                 f"the chain's time is already {self.time}, and time does not go back; set a later time, "
                 "or use `with chain.undoing()` to return to an earlier state"
             )
-        self.silent.before_use()
+        self.silent.before_use()  # a restore point must be set before the clock changes
         self._dev.clock.fixed = seconds  # the next block's timestamp
         self.mine()
 
@@ -284,8 +290,8 @@ class Return(NamedTuple):
     """A callable restore point of a chain."""
 
     chain: Chain
-    mark: Mark
-    interfaces: dict[bytes, Interface]
+    mark: Mark  # the saved state and mining settings
+    interfaces: dict[bytes, Interface]  # the ABIs that were known then
 
     def __call__(self) -> None:
         """Restore the chain to this point. Raises Misuse if the chain was reset meanwhile."""
@@ -297,7 +303,7 @@ class Return(NamedTuple):
 def _find_contract(
     what: str | PathLike[str] | Mapping[str, Any] | list[Any], read: Callable[[str], Compiled] = load_contract
 ) -> Compiled:
-    """Resolve `what` to a compiled contract. Raises ConfigError."""
+    """Resolve `what`, as in `Chain.deploy`; `read` loads a file or a bundled contract. Raises ConfigError."""
     if isinstance(what, Mapping):
         compiled = [one for one in parse_contracts(json.dumps(what), "the object") if one.code]
         if len(compiled) != 1:
@@ -308,6 +314,7 @@ def _find_contract(
     name = str(what)
     if not name.strip():
         raise ConfigError(f"the contract {name!r} is empty; accepted: a name, a file, or an object with its `abi`")
+    # For a bare name, the project's own build output takes precedence over a bundled contract.
     if name.isidentifier() and not Path(name).is_file():
         name = str(artifact_of(name) or name)
     return read(name)

@@ -1,6 +1,10 @@
 """JSON-RPC client for commands, the demo and benchmarks: keep-alive HTTP with batches, and newHeads.
 
-Results pass `verification.verify`, so every call may raise FalseAnswer.
+An HTTP request goes from `call` or `batch` through `_post` (what a retry means for transactions) and `_exchange` (the
+retry loop) to one of two transports. A call can fail in three ways:
+- RpcError: the node has answered with an error.
+- Unreachable: there is no usable answer. With `may_have_arrived`, the node may still have acted on the request.
+- FalseAnswer: `verify` finds that the result contradicts the request, such as a transaction with another hash.
 
 Wallets and tests use web3.py; this client exists because a load generator must cost less than what it measures.
 """
@@ -66,12 +70,12 @@ def _trust() -> "ssl.SSLContext":
 class RpcClient:
     """One node's RPC. Use as an async context manager, or call `close`. `timeout` replaces TIMEOUT_S for HTTP."""
 
-    # A subclass that replaces `_send` needs httpx on loopback too.
+    # Only the httpx transport calls `_send`. A subclass that overrides it sets this, to use httpx on loopback too.
     _needs_httpx = False
 
     def __init__(self, url: str, *, timeout: float | None = None) -> None:
         self.url = as_url(url)
-        self.has_answered = False
+        self.has_answered = False  # True from the first JSON-RPC answer over HTTP, even an error
         # A hook that is awaited once. It may use this client, and the first request raises the hook's errors.
         self.before_first_request: Callable[[], Awaitable[None]] | None = None
         # `_next` counts the calls, and supplies their JSON-RPC ids.
@@ -116,7 +120,7 @@ class RpcClient:
             for index, (method, parameters) in enumerate(calls)
         ]
         answers = await self._post(requests)
-        if isinstance(answers, dict):
+        if isinstance(answers, dict):  # the node has rejected the batch as a whole
             raise _error(answers)
         by_id = {answer["id"]: answer for answer in answers}
         return [_error(by_id[i]) if "error" in by_id[i] else _result(by_id[i], *call) for i, call in enumerate(calls)]
@@ -124,9 +128,10 @@ class RpcClient:
     async def _post(self, body: Any) -> Any:
         """Send a request or a batch, with retries if they are safe, and return the parsed response."""
         if (prepare := self.before_first_request) is not None:
-            self.before_first_request = None
+            self.before_first_request = None  # cleared first, since the hook may send requests
             await prepare()
         requests = body if isinstance(body, list) else [body]
+        # `may_repeat` excludes methods that would act twice, such as the faucet's. Signed transactions may be resent.
         answer, tries = await self._exchange(body, TRIES if may_repeat(requests) else 1)
         if not (isinstance(answer, list) or (isinstance(answer, dict) and ("result" in answer or "error" in answer))):
             message = f"no JSON-RPC answer from {self.url}: something else listens there"
@@ -157,7 +162,7 @@ class RpcClient:
         """Return the parsed response and the number of attempts. Raises Unreachable."""
         post = self._local.post if self._local else self._post_by_httpx
         content = orjson.dumps(body)
-        tries, was_sent = 0, False
+        tries, was_sent = 0, False  # `was_sent`: some attempt may have reached the node
         while True:
             tries += 1
             try:
@@ -165,7 +170,7 @@ class RpcClient:
                 return orjson.loads(answer), tries
             except ExchangeFailed as failed:
                 was_sent, cause = was_sent or failed.was_sent, str(failed)
-                if failed.is_broken and tries < tries_max:
+                if failed.is_broken and tries < tries_max:  # only a lost connection is retried, not a timeout
                     continue
             except orjson.JSONDecodeError:
                 line = answer.decode(errors="replace").partition("\n")[0]
@@ -176,6 +181,7 @@ class RpcClient:
             raise Unreachable(message, may_have_arrived=was_sent)
 
     async def _post_by_httpx(self, content: bytes) -> tuple[int, bytes]:
+        """Return the HTTP status and body, like `LocalConnections.post`. Raises ExchangeFailed."""
         import httpx
 
         broken_connection_errors = (httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError)
@@ -214,7 +220,7 @@ class RpcClient:
                 max_size=None,
                 open_timeout=TIMEOUT_S,
                 compression=None,
-                proxy=True if may_use_proxy(self.url) else None,
+                proxy=True if may_use_proxy(self.url) else None,  # True: the system's proxy; None: direct
             ) as connection:
                 socket = RpcSocket(connection)
                 reader = asyncio.create_task(socket.read())
@@ -224,7 +230,7 @@ class RpcClient:
                     reader.cancel()
                     with suppress(asyncio.CancelledError):
                         await reader
-        except (OSError, InvalidHandshake, InvalidProxy, ImportError) as error:
+        except (OSError, InvalidHandshake, InvalidProxy, ImportError) as error:  # a SOCKS proxy needs an extra package
             raise Unreachable(f"no WebSocket answer from {url}: {error}") from error
 
 
@@ -233,9 +239,9 @@ class RpcSocket:
 
     def __init__(self, connection: "ClientConnection") -> None:
         self._connection = connection
-        self._next = 0
-        self._waiting: dict[int, asyncio.Future[dict[str, Any]]] = {}
-        # None in this queue marks the end of the connection.
+        self._next = 0  # the last JSON-RPC id used
+        self._waiting: dict[int, asyncio.Future[dict[str, Any]]] = {}  # unanswered calls by id; `read` resolves them
+        # The notifications of all subscriptions, which are taken to be block headers. None ends the stream.
         self._heads: asyncio.Queue[dict[str, Any] | None] = asyncio.Queue()
 
     async def call(self, method: str, *parameters: Any) -> Any:
@@ -261,12 +267,12 @@ class RpcSocket:
             yield head
 
     async def subscribed_heads(self) -> AsyncGenerator[dict[str, Any], None]:
-        """Yield all new heads since an earlier subscription."""
+        """Yield the queued and future heads, for a caller that has sent `eth_subscribe` itself."""
         while (head := await self._heads.get()) is not None:
             yield head
 
     async def read(self) -> None:
-        """Dispatch incoming responses and notifications."""
+        """Dispatch responses and notifications until the connection ends; then fail the unanswered calls."""
         from websockets.exceptions import ConnectionClosed
 
         try:

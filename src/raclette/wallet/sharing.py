@@ -2,7 +2,12 @@
 
 The chain stores only a file's *record* (`SharedFile`), with its hash, its size and an optional link. The bytes come
 from a local folder, a node or that link. The record is the data of an Ethereum transaction, or an *entry*: a numbered
-piece of signed data, on ledgers that support those.
+piece of signed data, on ledgers that support those. (A *ledger* is the chain's application, and its *capabilities* are
+the features that it offers.)
+
+Sharing uses `hash_of`, `stored_bytes` and `publish`; getting uses `find`, `sources` and `fetch`. A file for chosen
+*readers* is encrypted with a symmetric `file_key`, which the record carries encrypted to each `reader_key`. A `digest`
+parameter is the hash of the plain file, while `record.sha256` is that of the stored, possibly encrypted, bytes.
 """
 
 import hmac
@@ -41,11 +46,11 @@ _DATA_CAPABILITIES = frozenset({MESSAGES, ENTRIES})
 # Bytes of a file in memory at a time.
 READ_BYTES = MEBIBYTE
 _HASH = re.compile("(?:0x)?([0-9a-f]{64})")
-_PUBLIC_KEY = re.compile("(?:0x)?(0[23][0-9a-f]{64})")
+_PUBLIC_KEY = re.compile("(?:0x)?(0[23][0-9a-f]{64})")  # a compressed secp256k1 point
 # Digits of an entry's number: more than any chain has entries.
 _NUMBER = re.compile("[0-9]{1,15}")
 
-_NODE_SOURCE_NAME = "node"
+_NODE_SOURCE_NAME = "node"  # the `Source.name` of the node at --rpc
 
 
 class SignedRecord(NamedTuple):
@@ -90,13 +95,13 @@ async def publish(
     `keep` stores the signed transaction, so that a repeated command does not send a second one.
     """
     data, chain_id = record.encode(), await operations.chain_id(client)
-    if has_own_entries(await require_ledger(client)):
+    if has_own_entries(await require_ledger(client)):  # the ledger `data`: its own format, without nonce or fee
         raw = sign_entry(key, chain_id=chain_id, data=data)
-        earlier = "0x" + keccak256(raw).hex()
+        earlier = "0x" + keccak256(raw).hex()  # signing is deterministic, so an earlier copy has this hash
         if await client.call("eth_getTransactionByHash", earlier) is not None:
             return {"hash": earlier, "nonce": None}
         return await operations.hand_over(client, raw, nonce=None, keep=keep)
-    return await operations.send_next(
+    return await operations.send_next(  # signs with the account's next nonce, and submits
         client,
         key.address,
         lambda nonce: sign_transaction(key, chain_id=chain_id, nonce=nonce, to=key.address, data=data, max_fee=fee),
@@ -126,6 +131,7 @@ async def find(client: RpcClient, entry: str) -> SignedRecord:
         )
     transaction = await client.call("eth_getTransactionByHash", "0x" + digits[1])
     if transaction is None:
+        # `first` is the node's oldest block if it has pruned earlier ones, which may have had the transaction.
         where = "here" + pruning_note(first) if (first := await first_block(client)) else "on this chain"
         raise Refused("no-entry", f"there is no transaction 0x{digits[1]} {where}")
     if is_impersonated(transaction):  # a development chain accepts unsigned transactions from any sender
@@ -186,7 +192,10 @@ def hash_of(file: Path) -> tuple[str, int]:
 
 
 class Source(NamedTuple):
-    """A possible location of a file. If `is_trusted`, it comes from the user, so its server may have any address."""
+    """A possible location of a file: a `name` for messages, and a URL or local path.
+
+    The record's link is not `is_trusted`, since a stranger wrote it: by default it may lead only to public addresses.
+    """
 
     name: str
     place: str | Path
@@ -215,13 +224,15 @@ def sources(record: SharedFile, rpc: str, link: str) -> list[Source]:
 async def fetch(
     record: SharedFile, key: bytes | None, destination: Destination, places: list[Source], downloader: Downloader
 ) -> tuple[Path, str]:
-    """Write the file; return its path and the name of the source that had it.
+    """Save the file from the first source that has it intact; return its path and that source's name.
 
     Raises NotFetched with the cause for each source, ConfigError if the destination exists.
     """
     causes = []
     for source in places:
         try:
+            # `Incoming` writes a temporary file, decrypted if there is a `key`. `finish` checks size and hash against
+            # the record, and moves the file into place.
             with Incoming(record, key, destination) as incoming:
                 if isinstance(source.place, Path):
                     for piece in read(source.place):

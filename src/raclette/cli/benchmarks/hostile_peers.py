@@ -1,7 +1,10 @@
 """Abusive peer-to-peer traffic that `raclette lab bench hostile` sends to its own node while it times payments.
 
-Each entry of `LOADS` is a coroutine function that runs in a subprocess until that is terminated. Its peers are not
-validators. A frame's *tag* names the service and the *lane* (class of traffic) that the frame belongs to.
+The benchmark shows how much strangers, who hold no validator's key, can delay payments. Each entry of `LOADS` is one
+kind of traffic: a coroutine function that runs in a subprocess until that is terminated.
+
+Peers exchange *frames* over TLS: a head with the length and a *tag*, then the payload. The tag names the receiving
+service and the *lane* (class of traffic, such as blocks or transactions).
 """
 
 import asyncio
@@ -41,7 +44,7 @@ SILENT_CONNECTIONS = 64
 WORTHLESS, PER_FRAME = 4_000, TRANSACTIONS_PER_FRAME_MAX
 # A tag that no version knows, and the size of the frames with it.
 UNKNOWN_TAG, UNKNOWN_BYTES = 0x77, 1 << 20
-# Sample accounts from here on have no money.
+# `sample_key(n)` is the n-th publicly known test account. From this n on, they have no money.
 FIRST_UNFUNDED = 1_000_000
 UNFUNDED_SENDERS = 50
 # The tag of the transport's own frames: hello, ping and pong.
@@ -75,6 +78,7 @@ class HostilePeer:
         seed = os.urandom(32)
         context = context_for(seed, server=False)
         peer = cls(*await asyncio.open_connection(target.host, target.port, ssl=context))
+        # The empty host and port offer no address to dial back. `instance` identifies one start of a process.
         hello = PeerHello(
             Ed25519Signer(seed).public_key, host="", port=0, name="stranger", role=Role.NODE, instance=os.urandom(8)
         )
@@ -82,16 +86,16 @@ class HostilePeer:
         return peer
 
     async def send_frame(self, payload: bytes, tag: int) -> None:
-        """Send a frame, when there is room for it."""
+        """Send `payload` as one frame, and wait while the send buffer is full."""
         await self.write(frame_head(tag, len(payload)) + payload)
 
     async def write(self, data: bytes) -> None:
-        """Send bytes, when there is room for them."""
+        """Send bytes that are already framed, and wait while the send buffer is full."""
         self._writer.write(data)
         await self._writer.drain()
 
     async def read(self) -> None:
-        """Drop everything but pings, until the node closes."""
+        """Answer pings and discard all other frames, until the node closes the connection."""
         frames = FrameReader(FRAME_BYTES_MAX)
         while data := await self._reader.read(READ_BYTES):
             for tag, payload in frames.feed(data):
@@ -100,7 +104,10 @@ class HostilePeer:
 
 
 def _flood_with(frames: Callable[[Target], list[bytes]], lane: Lane, per_second: int) -> Load:
-    """Build a load of PEERS peers that repeat `frames` at this rate and reconnect with a new key when cut off."""
+    """Build a load of PEERS peers that each send up to `per_second` frames a second.
+
+    They cycle through the payloads that `frames` builds once, and reconnect with a new key when cut off.
+    """
 
     async def run_peer(target: Target, payloads: list[bytes]) -> None:
         while True:
@@ -110,7 +117,7 @@ def _flood_with(frames: Callable[[Target], list[bytes]], lane: Lane, per_second:
                 for frame in cycle(payloads):
                     await peer.send_frame(frame, tag_of(Service.NODE, lane))
                     await asyncio.sleep(1 / per_second)
-                    if reading.done():
+                    if reading.done():  # the connection has ended
                         break
             await asyncio.sleep(0.1)
 
@@ -122,6 +129,7 @@ def _flood_with(frames: Callable[[Target], list[bytes]], lane: Lane, per_second:
 
 
 def _header_requests(target: Target) -> list[bytes]:
+    """Build for each block a request for as many following headers as allowed; `request` is only an id."""
     return [
         encode_get_headers(GetHeaders(request=1, locator=(block,), count=HEADERS_PER_REQUEST_MAX))
         for block in target.blocks
@@ -133,6 +141,7 @@ def _body_requests(target: Target) -> list[bytes]:
 
 
 def _unfunded_transfers(target: Target) -> list[bytes]:
+    """Build batches of correctly signed transfers with consecutive nonces, whose senders cannot pay."""
     to, chain_id = sample_key(0).address, target.chain.chain_id
     raws = [
         sign_transfer(
@@ -165,7 +174,7 @@ def _claims(_: Target) -> list[bytes]:
 
 
 async def _pings(target: Target) -> None:
-    """Send pings continuously."""
+    """Send bursts of 500 pings, each of which asks the node for a pong."""
     pings = b"".join(frame_head(CONTROL_TAG, len(ping)) + ping for ping in map(encode_ping, range(1, 501)))
 
     async def ping(peer: HostilePeer) -> None:
@@ -196,7 +205,7 @@ async def _repeat(target: Target, act: Callable[[HostilePeer], Awaitable[None]])
 
 
 async def _unread(target: Target) -> None:
-    """Ask for headers and read no answer, but ping so as not to seem silent."""
+    """Repeat one header request and never read, so that answers pile up; ping so as not to seem dead."""
 
     async def run_peer() -> None:
         while True:
@@ -212,7 +221,7 @@ async def _unread(target: Target) -> None:
 
 
 async def _silent(target: Target) -> None:
-    """Open connections, say nothing, and open them again when the node closes them."""
+    """Open TCP connections, never begin TLS, and open them again when the node closes them."""
 
     async def run_peer() -> None:
         while True:

@@ -1,6 +1,12 @@
 """Command `raclette db alloc`, which exports a chain's accounts, and the reader for `new network --alloc`.
 
 An *alloc* is the table of initial accounts in a genesis file. Exporting one moves balances to a new chain.
+
+A chain's state is a map from bytes to bytes, whose layout depends on its *ledger* (application). There are two exports:
+- `accounts_in` gives only balances and the ledger's `directory`, its registry of each account's name and public key.
+- `dump_of` adds nonces, code, storage and a root hash, in geth's dump format. It needs Ethereum's accounts.
+
+In texts for the user, "entries" are pieces of data that users have published, and "stamps" are notarised file hashes.
 """
 
 import json as json_module
@@ -70,14 +76,14 @@ def read_alloc(
     Balances above `cap`, in wei, are lowered to it. `parameters` are those of the ledger.
     """
     if path.is_dir():
-        state, notes = _export_accounts(path, genesis=None, full=None)
-        parsed = accounts_of(state, cap)
+        exported, notes = _export_accounts(path, genesis=None, full=None)
+        parsed = accounts_of(exported, cap)  # accepts both kinds of export
         print_notes([f"{path}: {parsed.summary[0]}", *(f"  {line}" for line in (*parsed.summary[1:], *notes))])
     else:
         parsed = read_table(path, partial(accounts_listed, cap=cap, currency=currency))
         print_notes(parsed.summary)
-    accounts = dict(parsed.items)
-    contracts = [owner for owner, entry in accounts.items() if "code" in entry or "storage" in entry]
+    accounts = dict(parsed.items)  # address -> the account's fields in the alloc
+    contracts = [owner for owner, fields in accounts.items() if "code" in fields or "storage" in fields]
     if contracts and not traits_of(ledger, parameters).contracts:
         raise ConfigError(
             f"{path}: {listing(contracts, 3)} has code or storage, but the ledger {ledger} has no contracts; "
@@ -93,17 +99,20 @@ def read_alloc(
 def _export_accounts(path: Path, genesis: Path | None, full: bool | None) -> tuple[dict[str, Any], list[str]]:
     """Return the accounts at a database's head, and notes for the user.
 
-    If `full` is True, nonces, code and storage are included; if False, only balances and names. None includes them if
-    the ledger has Ethereum's accounts.
+    `full` selects the export. Unless it is False, the state is also checked against the head's root (StoreDamaged).
+    - False (`db alloc`): `accounts_in`.
+    - True (`db alloc --full`): `dump_of`, or ConfigError if the ledger lacks Ethereum's accounts.
+    - None (`--alloc FOLDER`): `dump_of` if the ledger has them, else `accounts_in`.
     """
     folder = database_folder(path)
     store, identity = open_existing(folder)
     try:
-        chain_genesis = matching_genesis(folder, genesis, store, identity)
+        chain_genesis = matching_genesis(folder, genesis, store, identity)  # for None, looks for the file nearby
         chain = open_plain_chain(store, chain_genesis)
-        head, state = chain.head, dict(chain.entries())
+        head, state = chain.head, dict(chain.entries())  # all keys and values of the state
     finally:
         store.close()
+    # `has_transfers`: the ledger pays by Ethereum's transactions between accounts, and not, for example, by UTXOs.
     has_ethereum_accounts = traits_of(chain_genesis.ledger).has_transfers
     if full and not has_ethereum_accounts:
         raise ConfigError(
@@ -124,20 +133,20 @@ def _export_accounts(path: Path, genesis: Path | None, full: bool | None) -> tup
 
 
 def accounts_in(entries: Iterable[tuple[bytes, bytes]], ledger: str) -> tuple[dict[str, Any], int]:
-    """Return the accounts of a state in `alloc` format, and the number of contracts and scripts left out."""
+    """Return the alloc for a state's (key, value) `entries`, and the number of contracts and UTXOs left out."""
     balances: dict[bytes, int] = defaultdict(int)
-    name_entries: dict[bytes, directory.Entry] = {}
+    registered: dict[bytes, directory.Entry] = {}
     omitted_count, capabilities = 0, traits_of(ledger).capabilities
     for key, value in entries:
-        if directory.is_account_key(key):
-            if has_own_entries(capabilities):  # no nonces: an account record is just the balance
+        if directory.is_account_key(key):  # the key is a bare address
+            if has_own_entries(capabilities):  # the ledger `data`, which stores only a balance for an account
                 balances[key] = int.from_bytes(value)
             elif value.endswith(EMPTY_CODE_HASH):  # an account's last field is its code hash
                 balances[key] += decode_account(value)[1]  # the balance of an account without code
             else:
                 omitted_count += 1
-        elif (owner := directory.published_by(key)) is not None:
-            name_entries[owner] = directory.decode_entry(value)
+        elif (owner := directory.published_by(key)) is not None:  # the value is `owner`'s name and public key
+            registered[owner] = directory.decode_entry(value)
         elif OUTPUTS in capabilities and (output := output_in(key, value)) is not None:
             # An unspent output counts only if its script is a plain payment to one address.
             owner = owner_of(output.lock)
@@ -146,10 +155,10 @@ def accounts_in(entries: Iterable[tuple[bytes, bytes]], ledger: str) -> tuple[di
             else:
                 omitted_count += 1
     accounts: dict[str, Any] = {}
-    for owner in sorted(balances.keys() | name_entries.keys()):
-        entry = {"balance": str(balances.get(owner, 0))}
-        if owner in name_entries:
-            entry |= {"name": name_entries[owner].name, "publicKey": "0x" + name_entries[owner].public_key.hex()}
-        if balances.get(owner) or owner in name_entries:
-            accounts[checksum_address(owner)] = entry
+    for owner in sorted(balances.keys() | registered.keys()):
+        fields = {"balance": str(balances.get(owner, 0))}
+        if owner in registered:
+            fields |= {"name": registered[owner].name, "publicKey": "0x" + registered[owner].public_key.hex()}
+        if balances.get(owner) or owner in registered:
+            accounts[checksum_address(owner)] = fields
     return accounts, omitted_count

@@ -2,8 +2,13 @@
 
 An invitation lets one person join a community, with starting money from its reserve. Its *ticket* is a one-time key:
 the link contains the secret, and the chain stores the address. The tickets of one command form a *batch*, a file in the
-wallet, which also has each ticket's private *label*, such as the invitee's name. On the chain, `until` is the time of
-expiry; 0 means that the invitation is withdrawn.
+wallet, which also has each ticket's private *label*, such as the invitee's name.
+
+`read_invitations` gives the chain's view of each ticket as a dict, to which `_describe_tickets` adds "for" (the label)
+and "link". Its keys include:
+- "ticket": the address; "amount": the starting money in wei; "until": the Unix time of expiry, or 0 after `uninvite`.
+- "status": open, used, expired or withdrawn. It is also withdrawn while the inviter is no longer an administrator.
+- "member", "name": the address and the registered name of whoever has used it, else None.
 """
 
 import os
@@ -83,25 +88,29 @@ def invite(
     sending = Sender("treasury invite", wallet, wait=True, again=again, payment_id=payment_id)
     user_wallet = Wallet(wallet)
     labels, page_url, csv = _labels(who), page_of(page), file_for(csv, "--csv")
+    # `sender` names the signing account. `at_node` runs an async function with a client, and returns its result.
     account, treasury = acting_account(user_wallet, sender), at_node(rpc, read_treasury)
     wei, show = treasury.currency.parse(amount), treasury.currency.show
-    folder = at_node(rpc, lambda client: folder_of(client, user_wallet.folder))
+    folder = at_node(rpc, lambda client: folder_of(client, user_wallet.folder))  # this chain's batches
     # Equal arguments give the same file, so a repeated command finds its earlier tickets.
     path = batch_path(folder, (account.address.hex(), labels, wei, days, payment_id), is_new=again)
 
     async def fetch_existing(client: RpcClient) -> list[dict[str, Any]]:
+        """Describe the batch, with links to the current --page; [] unless the chain already has its tickets."""
         tickets = read_batch(path) if path.exists() else []
         return await _describe_tickets(client, [ticket._replace(page=page_url) for ticket in tickets], has_links=True)
 
     async def send(client: RpcClient, key: AccountKey) -> dict[str, Any]:
         async def submit(keep: StepRecorder) -> Sent:
+            # Store the secrets before sending. An existing batch, as from an interrupted run, is kept.
             create_batch(path, labels, page_url)
             tickets = tuple(ticket.key.address for ticket in read_batch(path))
             return await submit_action(client, key, Invite(wei, int(time.time()) + days * 86_400, tickets), keep)
 
+        # The batch's name identifies a repeated command. `keep` is how `sending` records the signed transaction.
         return await with_failure_reason(client, await sending.send(client, key, (path.name,), submit))
 
-    result: dict[str, Any] = {"sent_before": True}
+    result: dict[str, Any] = {"sent_before": True}  # replaced by the transaction's outcome if one is sent
     if created := at_node(rpc, fetch_existing):
         option = "--again" if payment_id is None else "another --id"
         print_notes([f"These invitations were made before; nothing was sent now. For new ones, use {option}."])
@@ -113,7 +122,7 @@ def invite(
         preview_and_confirm(lines, "Make the links?", yes=yes)
         key = signing_key(user_wallet, sender, rpc)
         result = sending.run(rpc, lambda client: send(client, key))
-        if not result.get("succeeded"):
+        if not result.get("succeeded"):  # failed, or still pending
             report_outcome(
                 result, _format_count(len(labels)), json, ["The same command shows the links, and makes no others."]
             )
@@ -162,6 +171,7 @@ async def _describe_tickets(client: RpcClient, tickets: Sequence[Ticket], *, has
 
 
 def _cells(one: dict[str, Any], currency: Currency) -> tuple[object, ...]:
+    """Return an invitation's row for `_COLUMNS`. Amount and expiry are blank after `uninvite`."""
     terms = (Amount(currency.number(int(one["amount"]))), format_utc(one["until"])) if one["until"] else (None, None)
     return one["for"], one["status"], *terms, one["name"] or one["member"], one["ticket"], one["link"]
 
@@ -192,8 +202,9 @@ def invitations(
     elif not found:
         console.print("this wallet has no invitations on this chain")
     elif csv is None:
-        labels = at_node(rpc, lambda client: member_labels(client, Wallet(wallet), found, "member"))
-        rows = [_cells(one | {"name": labels.get(one["member"])}, currency) for one in found]
+        # In the terminal, a member's name that could mean another account is shown with its address.
+        display_names = at_node(rpc, lambda client: member_labels(client, Wallet(wallet), found, "member"))
+        rows = [_cells(one | {"name": display_names.get(one["member"])}, currency) for one in found]
         print_rows(_COLUMNS, rows, numbers=("amount",))
 
 
@@ -228,7 +239,7 @@ def uninvite(
     lines = [f"  {checksum_address(ticket)}  {label}".rstrip() for ticket, label in chosen.items()]
     preview_and_confirm([f"This withdraws {_format_count(len(chosen))} for ever:", *lines], "Withdraw?", yes=yes)
     tickets = tuple(chosen)
-    actions = [
+    actions = [  # a withdrawal is an `Invite` with `until` 0
         Invite(amount=0, until=0, tickets=tickets[start : start + TICKETS_MAX])
         for start in range(0, len(tickets), TICKETS_MAX)
     ]

@@ -4,8 +4,11 @@ Large networks are grouped by region, with the number of nodes per head at sampl
 and 100 blocks (a million arrivals) to a few hundred kilobytes.
 
 A *film* is the HTML replay of a simulated run, and `Scenes` is its data. An *actor* is a node or a group of nodes.
-Blocks are indices, and block 0 is genesis. `record.reached[block][node]` is an arrival time in virtual ns. If
-`record.by_node` is false, those times identify no node, so the whole network becomes one actor.
+`scenes.heads` and `scenes.finals` list, as `ChainPosition`s, when an actor's head or newest final block changes.
+
+A block is named by its index in `record.blocks`, not by its height; index 0 is genesis. Times are virtual ns.
+`block.born` is a block's creation, and `record.reached[block][node]` its *arrival*: when the node first had it on its
+branch, or NEVER (-1). If `record.by_node` is false, arrivals identify no node, so the whole network becomes one actor.
 """
 
 from bisect import bisect_left
@@ -46,7 +49,8 @@ def actors_of(record: RunRecord) -> list[Actor]:
     total = sum(power) or 1
     actors = []
     for node in range(record.nodes):
-        behaviour = record.liars.get(str(node), "")
+        behaviour = record.liars.get(str(node), "")  # "" for an honest node
+        # The first word names the Byzantine strategy. Viewers see its summary if `LIARS` has it, else the raw text.
         strategy = LIARS.get(behaviour.split()[0]) if behaviour else None
         share = power[node] / total if power else 0.0
         region = record.regions[node] if record.regions else ""
@@ -77,8 +81,9 @@ def scenes_from_record(record: RunRecord) -> Scenes:
         for block in record.blocks
     ]
     if groups is not None:
-        for block in blocks:
+        for block in blocks:  # replace the maker's node number with its group's
             block.maker = groups[block.maker] if block.maker != NO_ACTOR else NO_ACTOR
+    # `record.delays` gives the sorted times from a block's creation to its arrivals at honest nodes.
     median_delays = [delays[len(delays) // 2] for index in range(1, len(blocks)) if (delays := record.delays(index))]
     unit = max(1, median_low(median_delays) // _UNITS_TO_REACH_HALF) if median_delays else 1
     scenes = Scenes(actors, record.end, unit, blocks, heads=[])
@@ -104,7 +109,7 @@ def scenes_from_record(record: RunRecord) -> Scenes:
 
 
 def _group_nodes(record: RunRecord) -> Sequence[int] | None:
-    """Return each node's group, or None if nodes are shown individually."""
+    """Return each node's actor number (its region's alphabetical rank), or None if nodes are shown individually."""
     if not is_grouped(record):
         return None
     if not record.by_node:
@@ -123,10 +128,10 @@ def _actors_of_groups(record: RunRecord, groups: Sequence[int]) -> list[Actor]:
 
 def _heads(heights: Sequence[int], reached: Sequence[int]) -> Iterator[tuple[int, int]]:
     """Yield (time, block) for each head of a node: the first block to arrive at the greatest height so far."""
-    top = 0
+    best_height = 0
     for time, index in sorted(zip(reached, range(len(reached)), strict=True)):
-        if heights[index] > top and time != NEVER:
-            top = heights[index]
+        if heights[index] > best_height and time != NEVER:
+            best_height = heights[index]
             yield time, index
 
 
@@ -143,13 +148,14 @@ def _heads_of_groups(record: RunRecord, groups: Sequence[int], group_count: int)
     for group, reached in zip(groups, zip(*record.reached, strict=True), strict=True):
         old_head, group_changes = 0, changes[group]
         for time, index in _heads(heights, reached):
+            # The index is in range, because each block's last arrival is a sample time.
             change = group_changes[bisect_left(sample_times, time)]
             change[index] = change.get(index, 0) + 1
             change[old_head] = change.get(old_head, 0) - 1
             old_head = index
     positions = []
     for group, group_changes in enumerate(changes):
-        counts = Counter({0: sum(1 for each in groups if each == group)})
+        counts = Counter({0: sum(1 for each in groups if each == group)})  # all nodes begin at genesis
         for time, change in zip(sample_times, group_changes, strict=True):
             if change:
                 counts.update(change)
@@ -167,9 +173,9 @@ def _sample_times(record: RunRecord, index: int) -> Iterator[int]:
 
 
 def _finals_of_all(record: RunRecord) -> list[ChainPosition]:
-    """Return the median time at which nodes finalised each block, attributed to actor 0."""
+    """Return the median time at which nodes finalised each block. Actor 0 stands for the whole network here."""
     times: dict[int, list[int]] = {}
-    for final in record.finals:
+    for final in record.finals:  # in order of time, so each list is sorted
         times.setdefault(final.block, []).append(final.time)
     return sorted(ChainPosition(each[len(each) // 2], 0, block) for block, each in times.items())
 
@@ -178,7 +184,7 @@ def _finals_of_all(record: RunRecord) -> list[ChainPosition]:
 
 
 def narrate_grouped(record: RunRecord, scenes: Scenes, broken: Iterable[Broken] = ()) -> list[Step]:
-    """Narrate block propagation, forks and violations of a grouped run."""
+    """Narrate block propagation, forks and the violated properties (`broken`) of a grouped run as timed captions."""
     steps = [*narrate_violations(scenes, broken)]
     steps += [Step(0, f"{record.nodes:,} nodes start from the genesis block.")]
     first_by_height: dict[int, int] = {}
@@ -194,13 +200,14 @@ def narrate_grouped(record: RunRecord, scenes: Scenes, broken: Iterable[Broken] 
                 f"Block {block.height} is still propagating when a node{where} makes a rival: the chain forks, "
                 "and each node builds on the block that it receives first."
             )
+        # `Weight` is a caption's importance. A fork is a turning point (TURN), which the page lists.
         steps.append(Step(block.born, text, Weight.TURN if first != index else Weight.STEP, maker, index))
         steps += _narrate_propagation(record, index, has_finality=scenes.finals != [])
     return sorted(steps, key=lambda step: step.time)
 
 
 def _narrate_propagation(record: RunRecord, index: int, has_finality: bool) -> Iterator[Step]:
-    """Yield the steps at which half, and all, of the nodes had a block."""
+    """Yield the steps at which half, and all, of the nodes had a block. `has_finality` changes only the wording."""
     block, times = record.blocks[index], sorted(time for time in record.reached[index] if time != NEVER)
     if len(times) <= record.nodes // 2:
         return

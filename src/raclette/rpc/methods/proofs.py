@@ -3,6 +3,10 @@
 The chain of trust starts with the validators of the genesis file. A *term* is the period of one validator set, and its
 *border* is its certified last block, which names the next set. So the borders lead to the validators whose certificate
 proves a header, and Merkle proofs lead from that header to a transaction, a receipt or the state.
+
+A query or call is proven by running it on a `RecordedState`, which notes each key that is read, and proving those keys.
+`context.lookup` runs slow work in threads (`run_in_helper`, `run_throttled`, `trace`); `context.client` identifies the
+caller for quotas. `refusal` turns a `Refused` into an RPC error. Handlers' docstrings appear in the RPC reference.
 """
 
 import asyncio
@@ -32,6 +36,7 @@ from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 if TYPE_CHECKING:  # a development chain loads no protocol
     from raclette.protocols.terms import Terms
 
+# Type and version of `receipt_document`'s result, which proves both a transaction and its execution receipt.
 RECEIPT_KIND, RECEIPT_FORMAT = "raclette-receipt", 1
 # Bytes of the genesis file in one answer.
 GENESIS_PART_BYTES = MEBIBYTE
@@ -112,16 +117,19 @@ async def receipt_document(context: Context, transaction_hash: bytes) -> dict[st
             raise Pruned("the transaction is in no kept block", view.first)
         message = f"unknown transaction {hex_data(transaction_hash)}: it is neither in this node's blocks nor pending"
         raise refusal(Refused("unknown-transaction", message))
+    # Not every final block has a certificate. `headers` runs from the transaction's block to the first that has one;
+    # their parent hashes extend the proof back.
     headers, index = up_to_certified(view, located.header), located.index
     if not headers:
         raise refusal(Refused("not-final", f"block {located.header.number} has no certificate of finality yet"))
     certificate = view.certificate(headers[-1].hash)
+    # The earlier borders lead from the genesis validators to those who signed this certificate.
     borders = [border for border in _require_terms(view).borders if border.header.number < headers[-1].number]
     receipts = await context.lookup.receipts(view, block)
     genesis_text = None
     with suppress(Refused, TextError):
         size, data = await _genesis_part(context, 0)
-        genesis_text = decode(data) if size == len(data) else None
+        genesis_text = decode(data) if size == len(data) else None  # only if the first part is the whole file
 
     def document() -> dict[str, Any]:
         return {
@@ -157,12 +165,13 @@ async def prove_query(context: Context, path: str, arguments: list[Any], ref: Bl
 async def prove_call(context: Context, fields: Mapping[str, Any], ref: BlockRef) -> list[str]:
     """Return what `raclette_proveQuery` does, for a read-only call of a contract. It has the limits of a trace."""
     ledger, header = require_contracts(context.view), require_header(context.view, ref)
-    state, block_hash = await context.lookup.snapshot(context.view, header)
+    state, hash_of_block = await context.lookup.snapshot(context.view, header)
     recorded = RecordedState(state)
 
     def run() -> None:
+        # Only the reads matter, even if the call fails. The EVM in Python reads the same keys at the client.
         with suppress(Refused):
-            call_in_python(ledger, fields, header, StateSnapshot(recorded, block_hash), context.limits)
+            call_in_python(ledger, fields, header, StateSnapshot(recorded, hash_of_block), context.limits)
 
     await context.lookup.trace(context.client, run)
     return await _prove_reads(context, header, recorded.read)
@@ -172,11 +181,12 @@ async def _prove_reads(context: Context, header: Header, read: Mapping[bytes, by
     """Return the contract codes and trie nodes that prove the state entries in `read`. Raises RpcError.
 
     The client builds a `chain.proofs.ProvenState` from them. A storage slot needs two proofs: that of its account in
-    the state trie, and its own in the account's storage trie.
+    the state trie, and its own in the account's storage trie. Code needs none, since its account has its hash.
+    A value of None in `read` is a missing key, whose absence is proven.
     """
     view, lookup = context.view, context.lookup
     parts = {value: None for key, value in read.items() if is_code(key) and value}  # an ordered set
-    slots: dict[bytes, list[int]] = {}
+    slots: dict[bytes, list[int]] = {}  # by address, which is also the account's key in the state trie
     for address, slot in map(slot_parts, filter(is_slot, read)):
         slots.setdefault(address, []).append(int.from_bytes(slot))
     # The keys to prove in the state trie: the accounts whose slots were read, and all entries but slots and codes.
@@ -188,12 +198,12 @@ async def _prove_reads(context: Context, header: Header, read: Mapping[bytes, by
             raise state_not_kept(view, header)
         parts |= {node: None for proof in (nodes, *slot_proofs) for node in proof}
         if not count % SLOTS_PER_TURN:
-            await asyncio.sleep(0)
+            await asyncio.sleep(0)  # let other tasks run
     return list(map(hex_data, parts))
 
 
 def register(table: MethodTable) -> None:
-    """Add this file's methods."""
+    """Add this file's methods. `Reads.NODE`: a forked development chain never forwards them to the remote node."""
     block = Parameter("block", KNOWN_BLOCK, BlockRef(tag="finalized"), example="finalized")
     table.add(
         "raclette_genesis",

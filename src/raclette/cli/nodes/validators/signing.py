@@ -9,6 +9,9 @@ command, whose steps are: read the node's state, show the change, ask, sign, sub
   the version of the consensus `rules`.
 - A *proposal* is a record for the next term with its approvals so far; its id is the record's hash. It needs a quorum
   of the old set, a quorum of the new set, and each newcomer. Its *shortfall* is a text on what it lacks, or "".
+  `term.shortfall(...)` counts only approvals. `proposal.shortfall`, which `_shortfall` looks up, adds the other delays
+  that the node reports, such as proposed validators that are offline.
+- A record `is_in_effect` in a term that has the same validators, seats, settings and rules, whatever its number.
 - A `Standing` is one reading of a node's terms, open proposals and peers; `described()` gives it as JSON.
 - A *silent* validator does not sign, as after losing its stored votes. A record that *renews* it lets it sign again.
 """
@@ -119,7 +122,9 @@ class Signing:
         self._reader = reader_of(self._settings)
         self._signer = Ed25519Signer(load_key(self._settings.key_path))
         self._url = self.rpc or rpc_of(self._settings)
-        # All warnings so far, for the JSON result. Adding one does not print it.
+        # All warnings so far; `_report` puts them into the JSON result. As text, the list is printed at most once:
+        # before the prompt in `_sign` or `withdraw`, or when the change is already in effect. Code that adds a warning
+        # after that prints it itself. For a newcomer, `_sign` returns without printing the list.
         self._warnings: list[str] = []
 
     def change(self, wanted: Change) -> None:
@@ -193,7 +198,7 @@ class Signing:
                 "it, propose a new change"
             )
         shortfall = _shortfall(standing, record)
-        if unreached := withdrawal_warning(standing):
+        if unreached := withdrawal_warning(standing):  # some validators may not learn of the withdrawal
             self._warnings.append(unreached)
             self._say(f"warning: {unreached}")
         rest = "The proposal is no longer open here." if shortfall is None else progress_text(shortfall)
@@ -225,7 +230,9 @@ class Signing:
         standing = self._read_standing(
             lambda latest: not latest.is_syncing and (bool(latest.proposals) or not awaits_proposal), LAG_S
         )
-        # If the node's data may be outdated, say so before the operator decides, and before --wait blocks.
+        # A node has a *doubt* if it cannot tell whether it is up to date. `at_node` has noted that in
+        # `command_horizon()`, a record that lasts for this command. Print it, if any, before the operator decides and
+        # before --wait blocks.
         warn_of_doubt()
         if standing.terms.current.problem:  # why this release cannot follow the term, or ""
             raise Refused("stopped", standing.terms.current.problem)
@@ -315,6 +322,7 @@ class Signing:
         return standing
 
     def _report_outcome(self, standing: Standing, record: TermRecord, is_signed: bool) -> None:
+        """Report what became of the proposal, or exit through `fail`. `is_signed` is False for a newcomer."""
         terms, shortfall = standing.terms.all, _shortfall(standing, record)
         action_text = "Approved." if is_signed else "Nothing to sign: a new validator's node approves by itself."
         if len(terms) > record.number:  # the proposed term has begun
@@ -374,7 +382,7 @@ def _means_last_change(standing: Standing) -> bool:
     """
     term = standing.terms.current
     began_by_approvals = term.border is not None and not term.border.is_reset
-    if not began_by_approvals or command_horizon().doubted is not None:  # `doubted`: the node may be behind
+    if not began_by_approvals or command_horizon().doubted is not None:  # a doubt: see `_read_current`
         return False
     # `has_seen_proposal` is None if the node's release is too old to say.
     return standing.has_seen_proposal is False and abs(time.time() - term.base.timestamp) < LATE_APPROVAL_S
@@ -411,7 +419,8 @@ def _check_blind_approval(term: Term, approvals: Approvals) -> list[str]:
     if seats > term.committee.faults:  # more seats than may be Byzantine, so at least one approver is honest
         return []
     few = f"only {seats} of {term.committee.seats} seats have approved this proposal"
-    # `settings` also encodes the weights. The current parameters thus have two forms: with the old and the new weights.
+    # `settings` also encodes the seats, so it can differ although no parameter changes. `settings_for` encodes the
+    # current parameters with the proposed seats; that counts as unchanged too.
     unchanged = (term.record.settings, term.settings_for(record.seats))
     if seats_of(next_committee, {*signers, *term.newcomers(record)}) >= next_committee.quorum:
         risk = "it gives a quorum to its approvers and the new validators"
@@ -438,7 +447,7 @@ def _check_upgraded(standing: Standing, record: TermRecord) -> None:
     current = standing.terms.current.committee
     # A release without validator changes reports no version of the rules.
     outdated = {node_id: node for node_id, node in standing.nodes.items() if not node.rules}
-    upgraded_ids = current.numbers.keys() - outdated
+    upgraded_ids = current.numbers.keys() - outdated  # `numbers` maps each validator's node id to its index
     has_quorum = seats_of(current, upgraded_ids) >= current.quorum
     needed = record.validators if has_quorum else (*record.validators, *current.ids)
     if blocking := [node for node_id, node in outdated.items() if node_id in needed]:
