@@ -391,7 +391,7 @@ def _sample_decisions(
 ) -> list[tuple[FirstProposal, CrashPoint]]:
     """Return a few evenly spaced decisions, and the one proposed after the longest gap between proposals.
 
-    After such a gap, an engine must have persisted more than its last certificate.
+    After such a gap, an engine may need to have persisted more than its last certificate.
     """
     times = sorted({proposed.now for proposed in proposals.values()})
     pauses = {now: now - before for before, now in pairwise(times)}

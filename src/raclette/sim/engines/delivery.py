@@ -171,8 +171,8 @@ class Delivery(ABC):
         size = len(payload) + FRAME_OVERHEAD_BYTES
         if carries_block(message):
             registry = self._world.registry
-            # A block's latency counts from when its proposal was first sent. The digest under the proposal's first
-            # signature (*claim*), if it has one, identifies it.
+            # If a block is built only after its proposal was ordered, its latency counts from the first broadcast.
+            # The digest under the proposal's first signature (*claim*), if it has one, identifies the proposal.
             for claim in message.claims()[:1] if to_all else ():
                 registry.proposed_at.setdefault(claim.digest, self._world.now)
             if message.block is not None:

@@ -34,7 +34,7 @@ _STREAM = 652  # selects this module's own random numbers, so that its draws do 
 # Of the runs to which no special case of `draw_errors` applies, one in so many gets 1 to ERRORS_MAX transient errors.
 ERRORS_ONE_IN = 4
 ERRORS_MAX = 3
-# When a transient error strikes: "before" or "after" the engine handles a peer's event, or after an event that
+# When a transient error strikes: "before" or "after" the engine handles a peer's event, or after such an event that
 # "decides" a block for the first time at that node.
 TRANSIENT = ("before", "after", "decides")
 # The node looks in the traceback for a message to blame. With "buffered" it finds the poison there, as if the engine

@@ -1,6 +1,6 @@
 """Misbehaving clients of the election ledger `poll`: double votes, votes of non-voters and repeated reveals.
 
-Simulations run the functions in ATTACKS, each of which returns its submissions as `Attempt(delay in ns, node index,
+Simulations run the functions in ATTACKS, each of which returns its submissions as `Attempt(delay in ns, node offset,
 transaction)`. After STEP_NS, a healthy network has executed the earlier ones. `lawful=False` marks a transaction that
 no block may contain. In a *sealed* election, a voter commits to a hash of its choice, and reveals that after the close.
 """

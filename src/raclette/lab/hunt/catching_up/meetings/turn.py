@@ -160,7 +160,7 @@ class Turn:
         self.is_unasked = answer is not None and not node.owed[peer]  # the sender owed no answer
         request_id = 0 if answer is None or self.is_unasked else answer.request  # 0 matches no request
         # The request that is answered, in time or after its deadline (`_late`). None without a requested answer,
-        # or if sync has withdrawn the request.
+        # or if sync has withdrawn or forgotten the request.
         self.request = self.requests_before.get(request_id) or sync._requests._late.get(request_id)
         # A copy of the download that the answer continues. An answer after its deadline starts a new download, unless
         # sync has kept the old one among the `waiting` downloads.
