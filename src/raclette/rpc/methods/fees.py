@@ -54,7 +54,7 @@ def suggested_tip(view: NodeView) -> int:
 
 
 def max_priority_fee(context: Context) -> str:
-    """Suggest a priority fee for the next blocks, in wei per gas. Zero while the mempool has room."""
+    """Suggest a priority fee for the next blocks, in wei per gas. It can rise once the mempool is half full."""
     return hex(suggested_tip(context.view))
 
 
