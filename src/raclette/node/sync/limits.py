@@ -110,7 +110,7 @@ class SyncLimits:
     # permanent.
     bad_max: int = 1_024
     bad_age: Nanoseconds = 1 * MINUTE
-    # The most blocks imported before the node handles other events. That is 50 ms of work, so that even a slow
+    # The most blocks imported before the node handles other events. That is about 50 ms of work, so that even a slow
     # processor does not delay votes for too long.
     imports_at_once: int = 8
     # For `imports_at_once`, this many bytes of transactions (some seventy transfers) count as one more block.
