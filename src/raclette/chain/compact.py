@@ -31,7 +31,11 @@ def encode_short_ids(transaction_hashes: Iterable[bytes]) -> bytes:
 
 
 class Reassembly:
-    """A block being rebuilt from short ids. Memory is bounded by BLOCK_TRANSACTIONS_MAX and BLOCK_BYTES_MAX."""
+    """A block being rebuilt from short ids.
+
+    Request the `missing` transactions, `fill` them in, and call `block`; repeat while that returns None. `_ids`,
+    `_raws` and `_hashes` have one entry for each transaction, in block order. `_ids` never changes.
+    """
 
     __slots__ = ("_compute_root", "_hashes", "_ids", "_needs_whole_body", "_raws", "_total_bytes", "header")
 
@@ -48,9 +52,10 @@ class Reassembly:
         self._total_bytes = 0
         # True once the mempool's matches were discarded: the peer supplies the whole body, and a mismatch is its fault.
         self._needs_whole_body = False
-        # The raw transactions in block order; None for a missing one. `_total_bytes` is their total size.
+        # None stands for a missing transaction. `_total_bytes` is the size of the others. Only `fill` checks it against
+        # BLOCK_BYTES_MAX; a match from the mempool shares its bytes with the pool.
         self._raws: list[bytes | None] = []
-        # Full hashes of the transactions found; short ids for the others.
+        # The full hash wherever `_raws` has a transaction; elsewhere the short id, as a placeholder that is never read.
         self._hashes = self._ids.copy()
         for index, pooled in enumerate(map(lookup, self._ids)):
             self._raws.append(None if pooled is None else pooled.raw)
@@ -71,7 +76,7 @@ class Reassembly:
         return tuple(index for index, raw in enumerate(self._raws) if raw is None)
 
     def missing_ids(self) -> dict[bytes, int]:
-        """Return the index of each missing transaction by its short id."""
+        """Return the index of each missing transaction by its short id; the last index if an id is repeated."""
         return {self._ids[index]: index for index in self.missing()}
 
     def fill(self, items: Mapping[int, bytes]) -> None:
@@ -95,15 +100,15 @@ class Reassembly:
     def block(self) -> Block | None:
         """Return the block if complete, else None. The first root mismatch discards all transactions.
 
-        Raises InvalidBlock (body-root) if a body that came entirely from peers does not match the header.
+        Raises InvalidBlock (body-root) for a mismatch once `is_whole` holds, or if the body is empty.
         """
         raws = [raw for raw in self._raws if raw is not None]
         if len(raws) < len(self._raws):
             return None
         if self._compute_root(raws) == self.header.transactions_root:
             return Block.with_hashes(self.header, tuple(raws), tuple(self._hashes))
-        # The peer is to blame only if no transaction came from our mempool. Otherwise one of ours with a colliding
-        # short id may have caused the mismatch.
+        # A mempool transaction with a colliding short id may have caused the mismatch. Origins are not tracked, so only
+        # two cases rule that out: the mempool's matches were discarded, or there are no transactions.
         is_peers_fault = self._needs_whole_body or not raws
         self._forget_all()
         if is_peers_fault:
@@ -112,7 +117,7 @@ class Reassembly:
 
     @property
     def is_whole(self) -> bool:
-        """Whether the whole body must come from the peer."""
+        """Whether the whole body must come from the peer. For whether it is complete, see `missing`."""
         return self._needs_whole_body
 
     def _forget_all(self) -> None:
@@ -122,6 +127,7 @@ class Reassembly:
 
     def anew(self) -> "Reassembly":
         """Return a copy with all transactions missing, for another peer's answers."""
+        # A shallow copy is safe: `_forget_all` replaces both lists that `fill` changes.
         other = copy(self)
         other._forget_all()
         return other

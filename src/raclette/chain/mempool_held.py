@@ -22,16 +22,20 @@ class _Waiter(NamedTuple):
 
 
 class DependentTransactions:
-    """The held transactions in order of arrival. None of them is executable."""
+    """The held transactions, in the order of the calls of `hold`. None of them is executable.
+
+    *Pooled* (`is_pooled`) means anywhere in the mempool, held ones included, so one may wait for another. Removing a
+    transaction leaves those that depend on it here until the next `take_ready`.
+    """
 
     def __init__(self, count_max: int, sender_count_max: int) -> None:
         self._count_max = count_max
         self._sender_count_max = sender_count_max
-        # By transaction hash. Other classes only read it.
+        # By transaction hash. Only `hold` and `_drop` change it, and they keep the two totals below in step.
         self.waiters: dict[bytes, _Waiter] = {}
-        # Number of held transactions by sender.
+        # Number of held transactions by sender; a sender with none has no entry.
         self._count_by_sender: dict[bytes, int] = {}
-        # Total size of the raw transactions.
+        # Total size of the raw transactions. The mempool checks its limit on bytes before it calls `hold`.
         self.bytes = 0
 
     def __len__(self) -> int:
@@ -50,8 +54,10 @@ class DependentTransactions:
     def hold(self, transaction: Transaction, early: Early, is_pooled: Callable[[bytes], bool], arrived_ns: int) -> None:
         """Hold a transaction that the ledger rejected with `early`, if all its dependencies are in the pool.
 
-        Raises `early` if a dependency is missing, or Refused at a limit.
+        It must not be held already, or it would be counted twice; `Mempool.add` refuses duplicates first. Raises
+        `early` if a dependency is missing, or Refused at a limit.
         """
+        # Without dependencies, `take_ready` would never release it.
         if not early.needs or not all(map(is_pooled, early.needs)):
             raise early
         if self._count_by_sender.get(transaction.sender, 0) >= self._sender_count_max:
@@ -63,7 +69,11 @@ class DependentTransactions:
         self.bytes += transaction.size
 
     def take_ready(self, is_pooled: Callable[[bytes], bool]) -> list[tuple[Transaction, int]]:
-        """Remove and return, with arrival times, the transactions with a dependency that has left the pool."""
+        """Remove and return, with arrival times, the transactions with a dependency that has left the pool.
+
+        They are ready for a retry, but need not be valid: the dependency may have been dropped instead of confirmed.
+        The mempool adds each anew with its old arrival time, and repeats the call, since a refusal may release more.
+        """
         ready = [waiter for waiter in self.waiters.values() if not all(map(is_pooled, waiter.needs))]
         self._drop(ready)
         return [(waiter.transaction, waiter.since) for waiter in ready]
@@ -78,6 +88,7 @@ class DependentTransactions:
 
     def expire(self, cutoff_ns: int) -> list[Transaction]:
         """Remove and return the transactions that arrived before `cutoff_ns`."""
+        # Scan them all: one that is held again goes last but keeps its time, so the order is not by age.
         old = [waiter for waiter in self.waiters.values() if waiter.since < cutoff_ns]
         self._drop(old)
         return [waiter.transaction for waiter in old]

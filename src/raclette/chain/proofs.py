@@ -23,14 +23,14 @@ ITEM_BYTES_MAX = 16 << 20
 
 
 def prove_item(items: Sequence[bytes], index: int) -> list[bytes]:
-    """Return the trie nodes from `roots.ordered_root(items)` to one item."""
+    """Build the proof for `proven_item`: the trie nodes from `roots.ordered_root(items)` to one item."""
     # Unlike the state trie, a list's trie does not hash its keys (`secure`).
     trie = trie_of_mapping({_index_key(position): item for position, item in enumerate(items)}, secure=False)
     return trie.prove(_index_key(index))
 
 
 def proven_item(root: bytes, index: int, proof: Sequence[bytes]) -> bytes:
-    """Return the item of the list with this root. Raises InvalidProof."""
+    """Verify a proof and return its item. Raises InvalidProof, also if it proves that the list has no such item."""
     item = verify_proof(root, _index_key(index), proof, ITEM_BYTES_MAX)
     if item is None:
         raise InvalidProof("proof-absent", f"the list has no item {index}")
@@ -58,6 +58,7 @@ class RecordedState:
 
     def __init__(self, state: StateReader) -> None:
         self._state = state
+        # Key -> value. An absent key (None) is recorded too, since its absence needs a proof as well.
         self.read: dict[bytes, bytes | None] = {}
 
     def get(self, key: bytes) -> bytes | None:
@@ -85,7 +86,9 @@ class ProvenState:
 
     def __init__(self, root: bytes, parts: Iterable[bytes]) -> None:
         self._root = root
+        # Parts are found only by the hash computed here, so a forged or surplus one is never read.
         self._by_hash = {keccak256(part): part for part in parts}
+        # The proven reads. As in `RecordedState`, a key counts once towards KEYS_MAX, however often it is read.
         self._read: dict[bytes, bytes | None] = {}
         self._failure: RacletteError | None = None
 
@@ -102,7 +105,7 @@ class ProvenState:
         self.fail(_scan_refused())
 
     def fail(self, failure: RacletteError) -> NoReturn:
-        """Raise `failure`, and keep the first one for `check`."""
+        """Raise `failure`, and keep the first for `check`. Clients call this for other unprovable inputs too."""
         self._failure = self._failure or failure
         raise failure
 
@@ -119,6 +122,7 @@ class ProvenState:
         # A code key is one prefix byte and the code's hash, so the code proves itself. A slot is in the storage trie
         # whose root its account's record holds. Every other key is in the state trie.
         if is_code(key):
+            # Code is in no trie, so its absence cannot be proven: None would let the node hide it.
             if key[1:] not in self._by_hash:
                 raise InvalidProof("proof-incomplete", f"it lacks the code 0x{key[1:].hex()}")
             return self._by_hash[key[1:]]
@@ -126,6 +130,7 @@ class ProvenState:
             address, slot = slot_parts(key)
             return self._trie_value(_storage_root(self._trie_value(self._root, address)), slot)
         value = self._trie_value(self._root, key)
+        # An account's key is its bare address. A value there that is no account record is returned unchanged.
         if value is not None and len(key) == ADDRESS_BYTES and _storage_root(value) != EMPTY_ROOT:
             return with_root(value, HAS_STORAGE)
         return value
@@ -136,4 +141,6 @@ class ProvenState:
 
 
 def _storage_root(record: bytes | None) -> bytes:
+    # An absent account, or a value of another form, has no storage. A look-up under EMPTY_ROOT gives None without any
+    # trie node.
     return root_in(record) if record is not None and is_account(record) else EMPTY_ROOT

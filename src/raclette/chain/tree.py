@@ -23,10 +23,10 @@ class TreeNode:
     # Block reward in the ledger's smallest unit, kept so that re-execution need not ask the consensus protocol.
     reward: Reward
     block: Block | None = None
-    # Its receipts and decoded transactions, and the state values that it wrote.
+    # `executed` has its receipts and decoded transactions; `changes` has only the state values that it wrote.
     executed: Executed | None = None
     changes: Changes | None = None
-    # The state after the block: as an overlay on the base's state, and as a Merkle trie.
+    # The whole state after the block: as an overlay on the base's state, and as a Merkle trie.
     layer: StateLayer | None = None
     trie: StateTrie | None = None
     # Hashes of its transactions, computed on demand.
@@ -36,11 +36,11 @@ class TreeNode:
 
 
 class BlockTree:
-    """Nodes by hash, in order of arrival: parents before children."""
+    """Nodes by hash, parents before children. Call `sort` after adding a parent later than its child."""
 
     def __init__(self) -> None:
         self._nodes: dict[bytes, TreeNode] = {}
-        # How many blocks of the tree build on a block.
+        # Parent's hash -> the number of its children in `_nodes`, never 0. The parent itself may be absent.
         self._children: dict[bytes, int] = {}
         # Returns the node with a hash, or None. Bound once: nearly every query of the chain begins with it.
         self.get: Callable[[bytes], TreeNode | None] = self._nodes.get
@@ -55,13 +55,13 @@ class BlockTree:
         return iter(self._nodes.values())
 
     def add(self, node: TreeNode) -> None:
-        """Add a block that is not in the tree yet."""
+        """Add a block. It must not be in the tree yet, or its parent would count it twice."""
         parent = node.header.parent_hash
         self._nodes[node.header.hash] = node
         self._children[parent] = self._children.get(parent, 0) + 1
 
     def remove(self, block_hash: bytes) -> None:
-        """Take a block out (its children stay)."""
+        """Take a block out, if present. Its children and their count stay, so it can be added again."""
         node = self._nodes.pop(block_hash, None)
         if node is not None:
             parent = node.header.parent_hash
@@ -72,16 +72,18 @@ class BlockTree:
     def sort(self) -> None:
         """Restore the order of parents before children, after the base has moved down and its blocks were re-added."""
         ordered = sorted(self._nodes.items(), key=lambda item: item[1].header.number)
+        # Refill the same dict, because `get` is bound to it.
         self._nodes.clear()
         self._nodes.update(ordered)
 
     def is_leaf(self, block_hash: bytes) -> bool:
-        """Return whether the block has no children in the tree."""
+        """Return whether the block, which need not be in the tree itself, has no children in it."""
         return block_hash not in self._children
 
     def descendants(self, block_hash: bytes) -> set[bytes]:
-        """Return the hashes of all descendants of the block."""
+        """Return the hashes of the block's descendants, without its own. It may be outside the tree, like the base."""
         descendants: set[bytes] = set()
+        # One pass is enough, since parents come before their children.
         for node_hash, node in self._nodes.items():
             parent = node.header.parent_hash
             if parent == block_hash or parent in descendants:

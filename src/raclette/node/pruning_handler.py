@@ -45,20 +45,25 @@ def check_keep_blocks(keep_blocks: int, history: int, windows: Retention = RETEN
 
 
 class PruningHandler:
-    """Deletes the blocks below the last `keep` final ones, and their rows of the address index."""
+    """Deletes the blocks below the last `keep` final ones, and their rows of the address index.
+
+    `keep` is `keep_blocks`. If it is 0 (keep all), the node never calls `look`, so no step runs.
+    """
 
     def __init__(self, port: EnginePort, chain: Chain, store: Store, out: Outbound, keep: int) -> None:
         self._port, self._chain, self._store, self._out, self._keep = port, chain, store, out, keep
+        # Whether the timer is set: from `look` until `fired`, so for one step and not for a whole round.
         self._is_running = False
-        # The head's height from which the next step is due.
+        # The head's height from which the next step is due; 0 after a step that found work, so that the round goes on.
         self._due_height = keep
         # The number of the first unpruned block when the last sweep began.
         self._swept_below = 0
-        # The index key at which the running sweep continues; None between sweeps.
+        # The index key at which the running sweep continues: b"" at its start, None between sweeps. A restart loses it
+        # and `_swept_below`, which is safe, since a new sweep scans the whole index again.
         self._cursor: bytes | None = None
 
     def look(self) -> None:
-        """Begin a round of steps if the head has advanced enough."""
+        """Set the timer for the next step, if one is due and the timer is not set already."""
         if not self._is_running and self._chain.head.number >= self._due_height:
             self._is_running = True
             self._out.set_timer(OWNER, "step", PAUSE)
@@ -67,7 +72,7 @@ class PruningHandler:
         """Take one step. If any of its three parts found work, the next `look` schedules another."""
         chain = self._chain
         self._is_running, self._due_height = False, chain.head.number + chain.retention.round_blocks
-        # The list makes all three parts run, even if the first has found work.
+        # The list makes all three parts run, even if the first has found work. Each makes work for the next.
         if any([self._finalise(), self._prune(), self._sweep()]):
             self._due_height = 0
 
@@ -94,6 +99,7 @@ class PruningHandler:
     def _prune(self) -> bool:
         """Delete some old blocks that the consensus engine no longer needs; return whether there was work."""
         engine, below = self._port.engine, self._chain.finalized.number + 1 - self._keep
+        # `below` is the lowest block to keep. Block 0 is never pruned, hence the 1.
         if below <= max(1, self._chain.first):
             return False
         # Some engines need older blocks than the last `keep`, and name the lowest of them.
@@ -112,6 +118,7 @@ class PruningHandler:
                 return False
             mark("address-index-swept")
             self._swept_below, self._cursor = first, b""
+        # `first` may rise during a sweep. Rows that become stale behind the cursor are left to the next sweep.
         self._cursor = sweep_mentions(self._store, self._cursor, first, self._chain.retention.step_rows)
         # Report work even after a sweep's last step, since the blocks pruned meanwhile may make the next sweep due.
         return True

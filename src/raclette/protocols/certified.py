@@ -21,10 +21,11 @@ from raclette.protocols.wire import expect
 
 @dataclass(frozen=True, slots=True)
 class Decided:
-    """Announcement of a final block. `certificate` is the proof that the chain stores with it.
+    """Announcement of a final block. `certificate` is in the encoded form that the chain stores with the block.
 
-    `proof` holds the signatures extracted from the certificate. `block` is None until the node attaches the body, which
-    travels separately. Each protocol subclasses this message and gives it a `kind`.
+    `proof` must be the claims of that same certificate, as `read_decided` ensures: the node verifies those, not the
+    bytes. `block` is None until the node attaches the body, which travels separately. Each protocol subclasses this
+    message and gives it a `kind`.
     """
 
     header: Header
@@ -52,7 +53,7 @@ class Synced(Decided):
     kind: ClassVar[str] = "synced"
 
 
-# Cached: a header arrives with the proposal and again with the decision.
+# Cached: a header arrives with the proposal and again with the decision. Headers are immutable, so sharing is safe.
 read_header = lru_cache(maxsize=64)(Header.decode)
 
 
@@ -65,6 +66,7 @@ def read_decided(
     try:
         return header, certificate, finality_claims(header, certificate)
     except InvalidCertificate as error:
+        # Inside a message, a bad certificate is a malformed payload, for which `decode` promises DecodeError.
         raise DecodeError(error.reason, error.detail) from error
 
 
@@ -99,11 +101,11 @@ class DecidingEngine:
         return self._codec.decode(payload)
 
     def check_certificate(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
-        """Return the quorum's signatures over `header` or a descendant. Raises InvalidCertificate."""
+        """Return the quorum's signatures over `header` or a descendant, still unverified. Raises InvalidCertificate."""
         return self._codec.finality_claims(header, certificate)
 
     def weight(self, header: Header) -> int:
-        """Return 1: these protocols need no fork choice."""
+        """Return the block's weight in fork choice (not a voting weight): 1, since final blocks do not fork."""
         return 1
 
     def reward(self, number: int) -> int:
@@ -114,6 +116,7 @@ class DecidingEngine:
 def last_descendant(header: Header, descendants: Sequence[Header], limit: int) -> Header:
     """Return the last of a certificate's `descendants`, or `header` if there are none.
 
+    The result is the header that the quorum must have signed. Its hash covers its ancestors, so their finality follows.
     Raises InvalidCertificate if there are more than `limit`, or if they do not form a chain on top of `header`.
     """
     if len(descendants) > limit:
@@ -130,6 +133,7 @@ def check_follows(header: Header, parent: Header) -> None:
     """Check number, parent hash, non-decreasing timestamp and difficulty 1. Raises InvalidHeader."""
     if header.parent_hash != parent.hash or header.number != parent.number + 1:
         raise InvalidHeader("header-parent", f"block {header.number} does not follow {parent.number}")
+    # Timestamps are whole seconds, so consecutive blocks may share one.
     if header.timestamp < parent.timestamp:
         raise InvalidHeader("header-time", f"{header.timestamp} before its parent's {parent.timestamp}")
     if header.difficulty != 1:
@@ -139,10 +143,12 @@ def check_follows(header: Header, parent: Header) -> None:
 def check_clock(header: Header, parent: Header, now: int, drift_s: int) -> None:
     """Raise NotYet for a block more than `drift_s` seconds ahead of `now` (ns). Call after all other checks.
 
-    `NotYet` means that the block may become valid later, so nobody is blamed. A block that repeats its parent's
-    timestamp is never early. This lets a chain continue after its validators' clocks ran ahead and were corrected: its
-    timestamps stand still until real time catches up. They cannot go back instead, since ledgers rely on time never
-    decreasing, and a larger `drift_s` would let Byzantine leaders date blocks further ahead.
+    `NotYet` means that the block may become valid later, so nobody is blamed; raised first, it would hide a real fault.
+
+    A block that repeats its parent's timestamp is never early, which is safe since it moves time no further. This lets
+    a chain continue after its validators' clocks ran ahead and were corrected: its timestamps stand still until real
+    time catches up. They cannot go back instead, since ledgers rely on time never decreasing, and a larger `drift_s`
+    would let Byzantine leaders date blocks further ahead.
     """
     latest = now // SECOND + drift_s
     if header.timestamp > latest and header.timestamp != parent.timestamp:

@@ -3,6 +3,9 @@
 When the consensus engine raises an exception, the node restarts it (`engine_restart`). This module keeps the error from
 recurring at once: the node drops the messages of a *muted* author before the engine sees them. Times are nanoseconds.
 
+A message's *author* signed it, and its *peer* delivered it; the peer stands in for a missing author. A *suspect* is the
+node that an error's traceback points to, and a *culprit* one that really causes errors.
+
 The event during which an engine fails need not be the cause: engines buffer messages, orphans and votes, and an earlier
 message may have damaged their state. So an error bans no peer, and an author is muted in one of two ways:
 
@@ -78,6 +81,7 @@ class Trials:
         self._untried: list[set[bytes]] = []  # the remaining groups of this round
         self._is_first = False  # whether this is the round's first trial, which mutes the suspects
         self._length = TRIAL_FIRST  # of a trial in this round, before repetitions double it
+        # Rounds begun since the last reset (0: there is no trial to repeat), and repetitions of the current trial.
         self._rounds = self._repetitions = 0
         # The head's height when this trial began, and when its round did.
         self._height = self._round_height = 0
@@ -94,6 +98,7 @@ class Trials:
         elif is_running and self._is_first and suspect and suspect not in self.group and len(self.group) < tolerated:
             self.group.add(suspect)  # the error recurred with another suspect, so there may be several culprits
         else:
+            # Try the next group. A new round has at least two, so the `pop` cannot fail.
             self._is_first = not self._untried
             if self._is_first:
                 self._begin_round(suspect, others, tolerated, height)
@@ -109,6 +114,7 @@ class Trials:
         # Shuffle with the round's number as the seed, so that rounds have different groups and runs stay reproducible.
         rest = Random(self._rounds).sample(rest, len(rest))
         groups = (set(rest[start : start + group_size]) for start in range(0, len(rest), group_size))
+        # Without a suspect the first trial mutes nobody, until `failed` adds one.
         self._untried = [{suspect} if suspect else set(), {NON_VALIDATORS}, *groups]
 
 
@@ -117,10 +123,11 @@ class Muted:
 
     def __init__(self, own_id: bytes, validators: Callable[[], tuple[bytes, ...]]) -> None:
         self._own_id, self._validators = own_id, validators
-        # Author or block hash -> until when it is muted, and for how long this time.
+        # *Name* (author, block hash or NON_VALIDATORS) -> (end, length) of its last muting for a reproducible error. An
+        # entry outlives its end, for `_is_recent`. Trials are independent of this table.
         self._mutings: dict[bytes, tuple[int, int]] = {}
         self._trials = Trials()
-        # The end of all muting.
+        # No muting or trial lasts beyond this time, so the node skips `covers` from then on.
         self.until = 0
 
     def reproduced(self, event: Event) -> None:
@@ -130,6 +137,7 @@ class Muted:
         elif (author := sender_of(event)) is not None:
             self._mute(event.now, author)
             validators = set(self._validators())
+            # This includes block hashes, which thus count towards NON_VALIDATORS_MAX.
             recent = [name for name in self._mutings if name not in validators and self._is_recent(event.now, name)]
             if author not in validators and (NON_VALIDATORS in recent or len(recent) >= NON_VALIDATORS_MAX):
                 self._mute(event.now, NON_VALIDATORS)
@@ -146,6 +154,7 @@ class Muted:
 
     def _mute(self, now: int, name: bytes) -> None:
         """Mute an author or block, for twice its last length if that muting was recent."""
+        # A name without an entry is never recent, so the look-up is safe.
         length = min(2 * self._mutings[name][1], MUTE_MAX) if self._is_recent(now, name) else MUTE_FIRST
         # Reinsert the entry, so that the one evicted below is the least recently muted.
         self._mutings.pop(name, None)

@@ -30,17 +30,22 @@ TICK, ANSWERS_PER_TICK = 10 * MILLISECOND, 4
 # Most postponed requests per peer, and most ids and indexes in them. An honest peer has a few; a request for thousands
 # of transactions is split into dozens (`frame_splitting`), and one for the largest block has 20,000 indexes.
 WAITING_MAX, WAITING_ITEMS_MAX = 64, 40_000
-# Peers whose debts are remembered; one that was served longest ago is forgotten first.
+# Peers whose debts are remembered. Beyond that, the debt that was checked longest ago is forgiven.
 PEERS_MAX = 4_096
 
 
 class AnswerRateLimit:
-    """Each peer's debt in bytes and its postponed requests."""
+    """Each peer's debt in bytes and its postponed requests (decoded messages, which are tuples).
+
+    The node first calls `postpones` for a request, or `admit` for a message that never waits, such as an announcement.
+    It calls `charge` after answering, when the size is known, so one answer may overshoot the burst limit. While
+    requests wait, it runs one timer for `due_in` (at least a TICK), and calls `take_due` when that fires.
+    """
 
     def __init__(self) -> None:
-        # Debt in bytes and the time of its last update, ordered by last request.
+        # Peer -> (debt in bytes, the time up to which it has drained), the least recently checked first.
         self._debts: dict[bytes, tuple[int, int]] = {}
-        # Peer -> its postponed requests.
+        # Peer -> its postponed requests, oldest first and never empty. Peers are in the order of their next turn.
         self._waiting: dict[bytes, deque[Any]] = {}
 
     def admit(self, now: int, peer: bytes, slack: int = 0) -> None:
@@ -53,10 +58,11 @@ class AnswerRateLimit:
 
         Raises PeerFault (flood) if too many of the peer's requests wait.
         """
+        # Even within the limit, a request must not overtake the peer's postponed ones.
         if not self._delay_ns(now, peer) and peer not in self._waiting:
             return False
         waiting = self._waiting.setdefault(peer, deque())
-        # A peer's first postponed request is exempt from the limit on items.
+        # A peer's first postponed request is exempt from the limit on items, so a flood leaves no empty queue behind.
         items = sum(map(_count_items, waiting)) + _count_items(request) if waiting else 0
         if len(waiting) >= WAITING_MAX or items > WAITING_ITEMS_MAX:
             raise _flood_error()
@@ -68,7 +74,7 @@ class AnswerRateLimit:
         return min((self._delay_ns(now, peer) for peer in self._waiting), default=None)
 
     def take_due(self, now: int) -> list[tuple[bytes, Any]]:
-        """Remove and return (peer, oldest request) for a few peers that are within their budget, round-robin."""
+        """Remove and return (peer, oldest request) for a few peers that are within the burst limit, round-robin."""
         due = []
         for peer in [peer for peer in self._waiting if not self._delay_ns(now, peer)][:ANSWERS_PER_TICK]:
             waiting = self._waiting.pop(peer)
@@ -83,6 +89,7 @@ class AnswerRateLimit:
 
     def _delay_ns(self, now: int, peer: bytes) -> int:
         """Bring the peer's debt up to date; return the time (ns) until it may have answers again."""
+        # Reinserting puts the peer last, so the eviction below spares the entry that `charge` needs.
         debt, since = self._debts.pop(peer, (0, now))
         debt = max(0, debt - (now - since) * SERVED_BYTES_PER_SECOND // SECOND)
         self._debts[peer] = debt, now

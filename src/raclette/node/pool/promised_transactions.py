@@ -6,7 +6,8 @@ node that had a removed block records its transactions, since their origin is un
 
 Such a record is a *promise*: the node keeps trying the transaction even after a crash or an eviction from the mempool.
 Its row in table OUTBOX maps PREFIX and the hash to a timestamp and the raw transaction. `transactions.py` does the
-sending, and supplies `now`, in nanoseconds.
+sending, and supplies `now`, in nanoseconds of its *ageing clock*. That clock stands still while the node has neither
+links nor new blocks, so isolation uses up no promise's lifetime.
 """
 
 from collections.abc import Iterable
@@ -42,12 +43,17 @@ class _Promise:
 
 
 class PromisedTransactions:
-    """The promised transactions, in order of acceptance."""
+    """The promised transactions, in order of acceptance.
+
+    Call `recover` first. From then on `_promises`, keyed by hash, has exactly one entry for each stored row. Only the
+    row has the transaction's bytes, and only the entry has its age and back-off, which a restart therefore resets.
+    """
 
     def __init__(self, store: Store) -> None:
         self._store = store
         self._promises: dict[bytes, _Promise] = {}
-        # The time in the newest record. Times order the records, so they rise even if the node's clock goes back.
+        # The newest row's timestamp, or -1. Timestamps only order the rows for `recover`, and measure no age. They rise
+        # strictly, even if the clock goes back.
         self._last_timestamp = -1
 
     def __len__(self) -> int:
@@ -81,7 +87,7 @@ class PromisedTransactions:
         self.keep_all((transaction,), now)
 
     def keep_all(self, transactions: Iterable[Transaction], now: int) -> None:
-        """Record several transactions in order, in one write."""
+        """Record several transactions in order, in one write. One that is promised already starts to age anew."""
         batch = Batch()
         for stamp, transaction in enumerate(transactions, max(now, self._last_timestamp + 1)):
             self._last_timestamp = stamp
@@ -91,12 +97,12 @@ class PromisedTransactions:
             self._store.write(batch)
 
     def raw(self, transaction_hash: bytes) -> bytes | None:
-        """Return a promised transaction's bytes."""
+        """Return a transaction's bytes from the store; None if it is not promised."""
         row = self._store.get(Table.OUTBOX, PREFIX + transaction_hash)
         return None if row is None else row[TIME_BYTES:]
 
     def settle(self, hashes: Iterable[bytes]) -> None:
-        """Remove transactions that are included or have become invalid."""
+        """End the promises of included, invalid, replaced or expired transactions. Unknown hashes are ignored."""
         batch = Batch()
         for transaction_hash in hashes:
             if self._promises.pop(transaction_hash, None) is not None:
@@ -108,14 +114,15 @@ class PromisedTransactions:
         """Reset the back-off because a new peer has connected."""
         for promise in self._promises.values():
             promise.wait = FIRST_WAIT
+            # Never postpone it, or frequent new links would prevent republication.
             promise.due = min(promise.due, now + FIRST_WAIT)
 
     def expired(self, now: int) -> list[bytes]:
-        """Return the hashes of the transactions that `due` removes for their age."""
+        """Return the hashes of the promises older than AGE_MAX. Read their `raw` before `due`, which deletes them."""
         return [tx_hash for tx_hash, promise in self._promises.items() if now - promise.since > AGE_MAX]
 
     def due(self, now: int) -> list[bytes]:
-        """Return the hashes to republish now; remove expired transactions."""
+        """Remove expired promises; return the hashes to republish now, and schedule their next republication."""
         self.settle(self.expired(now))
         due: list[bytes] = []
         for tx_hash, promise in self._promises.items():

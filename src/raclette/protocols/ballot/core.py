@@ -28,7 +28,11 @@ CONFIRMED_ROUNDS_MAX = 2**62
 
 
 class Core(EngineCore):
-    """Shared state of one ballot node."""
+    """Shared state of one ballot node.
+
+    A block is *elected* once it has a certificate, *canonical* while it is on the head's branch, and *final* once it
+    cannot be reverted. An election makes a block final only with a quorum of at least 2/3 (BAL-30).
+    """
 
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
         super().__init__(setup)
@@ -46,13 +50,15 @@ class Core(EngineCore):
         self.by_stake = parameters.voting_version == 2
         # Whether voting has two phases: even rounds choose a candidate, and odd ones confirm it (BAL-47).
         self.two_phase = parameters.two_phase
-        # With a quorum below 1/2 a vote is never repeated, so only round 0 exists.
+        # The highest round accepted in a vote; the codec's limit above is for certificates. With a quorum below 1/2 a
+        # voter votes only once at a height, so only round 0 exists.
         self.rounds_max = rounds_max if self.is_decisive else 0  # BAL-32, BAL-40
-        # Height of the last final block.
+        # Height of the last final block. The engine advances it when it emits `Finalize`.
         self.final = setup.chain.finalized.number
         # Messages refused since the start, by reason.
         self.refused: dict[str, int] = {}
-        # Cache by block hash; the oldest entry is evicted first.
+        # Cache by block hash, which fixes the state, so no entry goes stale. The oldest is evicted first. None is never
+        # cached, since an abandoned block may yet be elected.
         self._registers: dict[bytes, Register] = {}
 
     @property
@@ -61,13 +67,14 @@ class Core(EngineCore):
         return self.now // MILLISECOND
 
     def refuse(self, peer: bytes | None, reason: str, *, blame: bool = True) -> None:
-        """Count a refusal and, with `blame`, accuse the delivering peer."""
+        """Count a refusal and, with `blame`, accuse `peer`: the node at fault, or None if there is none to accuse."""
         self.refused[reason] = self.refused.get(reason, 0) + 1
         if blame and peer is not None:
             self.emit(Accuse(peer, reason))
 
     def own_vote(self, height: int, round_number: int, block_hash: bytes) -> Vote:
         """Sign a vote. Signatures are deterministic, so repeating the call gives the same bytes."""
+        # Nothing here prevents a double vote: the caller must emit this one's `Persist` before sending it (BAL-16).
         unsigned = self.codec.make_vote(height, round_number, block_hash, self.node_id, signature=b"")
         signature = self.signer.sign(unsigned.claim.digest)
         return self.codec.make_vote(height, round_number, block_hash, self.node_id, signature)
@@ -89,6 +96,7 @@ class Core(EngineCore):
         block since its fork.
         """
         canonical = self.chain.canonical(header.number) if header.number + WINDOW < self.chain.head.number else None
+        # `canonical` is also None for any block within the window, which is never abandoned.
         if canonical is None or canonical.hash == header.hash:
             return False
         # If even the canonical block of that height has no register, the states of that height are pruned.

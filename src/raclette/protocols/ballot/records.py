@@ -3,6 +3,9 @@
 A vote is written before it is sent, so that a restarted voter cannot contradict it (BAL-16 in spec/ballot.md). The
 candidate is written too, because the chain stores only adopted blocks: if all voters crashed before the election, they
 would be bound to a block that none of them has.
+
+To vote, the voter checks `may_vote`, calls `remember`, writes the candidate and then `encode_votes` of that height, and
+only then sends. `may_vote` refuses every height and round whose vote may have been forgotten.
 """
 
 from collections.abc import Mapping
@@ -17,8 +20,8 @@ from raclette.protocols.ballot.vote_store import ROUNDS_BEHIND, ROUNDS_MAX
 from raclette.protocols.records import BODY, read_records
 
 VOTE = b"vote/"
-# Heights whose votes are stored: record keys are reused modulo this number. A branch that forks deeper than this below
-# the node's highest vote is followed, but not voted on.
+# Heights whose votes are stored: record keys are reused modulo this number. A height that is this far or more below the
+# node's highest vote is followed, but not voted on, so a record never overwrites that of a higher height.
 RING = 64
 
 # Most rounds of one height whose votes are stored. That covers every round of voting version 1, in which a vote may be
@@ -50,7 +53,8 @@ def vote_key(height: int) -> bytes:
 def encode_votes(height: int, hash_by_round: Mapping[int, bytes]) -> bytes:
     """Encode this node's votes at a height, without signatures. `hash_by_round` maps each round to the hash voted for.
 
-    Earlier rounds stay in the record, since they justify the later ones.
+    Earlier rounds stay in the record, since they justify the later ones. Signatures are deterministic, so a restarted
+    voter can make the same ones again.
     """
     rounds: list[rlp.Encodable] = [
         [int_to_bytes(number), block_hash] for number, block_hash in sorted(hash_by_round.items())
@@ -62,6 +66,7 @@ def restore(records: Mapping[bytes, bytes]) -> Restored:
     """Decode all stored records after a restart. Raises StoreDamaged naming the record."""
     restored = Restored()
     read_records(records, partial(_read_record, restored))
+    # Parents come before their children; the hash only breaks ties.
     restored.blocks.sort(key=lambda block: (block.number, block.hash))
     return restored
 
@@ -90,9 +95,11 @@ def may_vote(own: OwnVotes, height: int, round_number: int) -> bool:
 
 
 def remember(own: OwnVotes, height: int, round_number: int, block_hash: bytes) -> None:
-    """Record an own vote in memory, evicting what the ring on disk evicts."""
+    """Add a vote that `may_vote` allowed to `own`, and drop old rounds and heights. Writes nothing to disk."""
     by_round = own.setdefault(height, {})
     by_round[round_number] = block_hash
+    # Only two-phase voting has more than ROUNDS_WRITTEN rounds. Dropping the lowest is safe: they are more than
+    # ROUNDS_BEHIND below the highest, so `may_vote` refuses them.
     for old in sorted(by_round)[:-ROUNDS_WRITTEN]:
         del by_round[old]
     for old in [voted_height for voted_height in own if voted_height <= height - RING]:

@@ -10,6 +10,9 @@ Snail blocks form the proof-of-work chain that elects a committee for each *day*
 
 Each record is one kind byte followed by RLP, except the claim, which comes first and has no kind byte. An *election* is
 the hash of the snail block that elected a day. HYB-n are rules of spec/hybrid.md.
+
+Decoding checks only the form. It verifies no signature or work, and `committee_schedule` checks that an entry's signers
+are members with enough seats. `chain_id` is in no record: it enters the signed digests, to bind them to one chain.
 """
 
 from collections.abc import Sequence
@@ -60,7 +63,7 @@ class Body(NamedTuple):
 
     @property
     def schedule_records(self) -> ScheduleRecords:
-        """The records that affect the committee schedule."""
+        """The entry, its signers and the complaints, without signatures: what the committee schedule reads."""
         complaints = tuple((complaint.election, complaint.author) for complaint in self.complaints)
         if self.proof is None:
             return ScheduleRecords(complaints=complaints)
@@ -68,7 +71,7 @@ class Body(NamedTuple):
 
 
 def encode_entry(entry: Entry) -> list[bytes]:
-    """Return the items [day, election, number, hash, ends]; `ends` is 1 for the last block of a day."""
+    """Return [day, election, number, hash, ends]: number and hash are the log block's; `ends` is 1 for a day's last."""
     day, number = int_to_bytes(entry.day), int_to_bytes(entry.number)
     return [day, entry.election, number, entry.block_hash, int_to_bytes(int(entry.ends))]
 
@@ -84,7 +87,7 @@ def decode_entry(items: list[Item]) -> Entry:
 
 
 def encode_proof(proof: Proof) -> bytes:
-    """Return the RLP of [day, election, number, hash, ends, [[node, signature]...]]."""
+    """Return the RLP of [day, election, number, hash, ends, [[node, signature]...]], without a record's kind byte."""
     return rlp.encode(_proof_items(proof))
 
 
@@ -119,7 +122,7 @@ def claims_of(chain_id: int, proof: Proof) -> tuple[Claim, ...]:
 def encode_records(
     claim: fruits.MinerRecord, proof: Proof | None, complaints: Sequence[Complaint], block_fruits: Sequence[Fruit]
 ) -> tuple[bytes, ...]:
-    """Encode a snail block's body."""
+    """Encode a snail block's body. The caller keeps to the limits and the order of signers, which decoding checks."""
     records = [claim.encode()]
     if proof is not None:
         records.append(frame(ENTRY, _proof_items(proof)))  # `frame` gives the kind byte, then the RLP
@@ -138,6 +141,7 @@ def decode_records(chain_id: int, records: Sequence[bytes]) -> Body:
     proof: Proof | None = None
     complaints: list[Complaint] = []
     block_fruits: list[Fruit] = []
+    # An empty record gets the unused kind 0, so it is refused as out of order or as unknown.
     kinds = [record[0] if record else 0 for record in records[1:]]
     if kinds != sorted(kinds) or kinds.count(ENTRY) > 1:
         raise DecodeError("snail-records", "out of order, or two entries")
@@ -150,6 +154,7 @@ def decode_records(chain_id: int, records: Sequence[bytes]) -> Body:
             block_fruits.append(Fruit.decode(record[1:]))
         else:
             raise DecodeError("snail-records", f"kind {kind}")
+    # These limits can be checked last, since RECORDS_MAX has already bounded the work of the loop.
     if len(complaints) > COMPLAINTS_MAX or len(block_fruits) > FRUITS_MAX:
         raise DecodeError("snail-records", f"{len(complaints)} complaints, {len(block_fruits)} fruits")
     signatures = claims_of(chain_id, proof) if proof is not None else ()
@@ -158,6 +163,7 @@ def decode_records(chain_id: int, records: Sequence[bytes]) -> Body:
 
 
 def _decode_complaint(chain_id: int, items: list[Item]) -> Complaint:
+    # The caller's `decode_list` has checked that there are three items.
     election_item, node_id, signature = items
     election = as_bytes(election_item, HASH_BYTES)
     author, signed = as_bytes(node_id, NODE_ID_BYTES), as_bytes(signature, SIGNATURE_BYTES)

@@ -15,7 +15,8 @@ from raclette.primitives.errors import InvalidHeader, Misuse
 from raclette.protocols.mining.blocks import Arrival
 from raclette.protocols.mining.stale_headers import references_in, sealed_form
 
-# Every node can look up this many ancestors of a new block, even during sync.
+# Every node can look up this many ancestors of a new block, even during sync. LOOKBACK must stay below it, so that a
+# rule sees the same ancestors on all nodes, however many more they store.
 ANCESTORS_KEPT = 2_048
 # MIN-2: the most ancestors that a rule can reach through `parent`. Bitcoin's difficulty adjustment needs 2,016.
 LOOKBACK = 2_040
@@ -32,7 +33,11 @@ class Source(NamedTuple):
 
 
 class ChainBlock:
-    """A block with its ancestors."""
+    """A block with its ancestors.
+
+    `header.hash` covers the full header and links the chain. `_key` is the sealed form's hash, so a block equals a
+    reference to it; the two hashes differ only if it has references. `hash` is `_key` as offered to the rule.
+    """
 
     __slots__ = ("_source", "header", "height")
 
@@ -76,6 +81,7 @@ class ChainBlock:
             return None
         header = self._source.lookup(self.header.parent_hash)
         if header is None:
+            # Returning None would show the rule a shorter history than other nodes see.
             raise InvalidHeader("ancestor-unknown", f"block {self.height - 1} is missing below {self.height}")
         return ChainBlock(header, self._source)
 
@@ -112,7 +118,8 @@ class NewBlock(ChainBlock):
     def __hash__(self) -> int:
         """Hash only the height, so that a set of blocks has the same order for the miner and for validators.
 
-        The miner's header still lacks its roots and nonce.
+        The miner's header still lacks its roots and nonce. An equal `ChainBlock` hashes differently, so the two are not
+        interchangeable as keys.
         """
         return self.height
 
@@ -122,7 +129,11 @@ class NewBlock(ChainBlock):
 
 
 class StaleBlock(ChainBlock):
-    """A block outside the chain of `tip`, given by its sealed form. Its `parent` is None unless on that chain."""
+    """A block outside the chain of `tip`, given by its sealed form.
+
+    Its `parent` is None unless on that chain, since other nodes may lack any other block. Its `arrival` has no default:
+    this node may know it only from a reference.
+    """
 
     __slots__ = ("_tip",)
 
@@ -132,6 +143,7 @@ class StaleBlock(ChainBlock):
 
     @property
     def _key(self) -> bytes:
+        # The header is sealed already; `sealed_form` must not be applied twice.
         return self.header.hash
 
     @property
@@ -144,6 +156,7 @@ class StaleBlock(ChainBlock):
 
     @property
     def references(self) -> Sequence[ChainBlock]:
+        # A sealed form has only the hash of its references, so they are unknown.
         return ()
 
     @property
@@ -154,7 +167,7 @@ class StaleBlock(ChainBlock):
 def block_of(
     header: Header, lookup: Lookup, arrivals: Mapping[bytes, Arrival] | None = None, *, lookback: int = LOOKBACK
 ) -> ChainBlock:
-    """Return the block of a checked header."""
+    """Return the block of a checked header, from which `parent` reaches at most `lookback` ancestors."""
     return ChainBlock(header, Source(lookup, max(header.number - lookback, 0), arrivals))
 
 

@@ -16,11 +16,15 @@ LATE_MAX = 3
 
 
 class Links(dict[tuple[int, int], Ref]):
-    """A vertex's parents by (round, author). Unlike a plain dict, a subclass can be weakly referenced."""
+    """A vertex's parents by (round, author), a unique key: the engine refuses a vertex that repeats one (MYS-14).
+
+    Unlike a plain dict, a subclass can be weakly referenced.
+    """
 
 
 # The `Links` of each vertex, by its digest. All graphs of a process share these objects, which would otherwise take
-# most of the memory in a simulation of many replicas.
+# most of the memory in a simulation of many replicas. That is safe, since the digest fixes the parents and no `Links`
+# is ever changed. An entry vanishes when the last graph drops it from its own `links`.
 _links: WeakValueDictionary[bytes, Links] = WeakValueDictionary()
 
 
@@ -29,7 +33,7 @@ class Graph:
 
     def __init__(self) -> None:
         self.horizon = 0
-        # The vertices and their parents, both by the vertex's digest.
+        # `vertices`, `links` and `rounds` always cover the same vertices; the first two are keyed by digest.
         self.vertices: dict[bytes, Vertex] = {}
         self.links: dict[bytes, Links] = {}
         # Round -> author -> its vertices in order of arrival. Only an author that equivocates has more than one.
@@ -37,6 +41,7 @@ class Graph:
 
     def __contains__(self, ref: Ref) -> bool:
         """Return whether a vertex with this digest, round and author is present."""
+        # The digest alone is not enough: a Byzantine reference may pair a real one with a false round or author.
         return ref in self.rounds.get(ref.round, {}).get(ref.author, ())
 
     def missing(self, vertex: Vertex) -> list[Ref]:
@@ -44,7 +49,7 @@ class Graph:
         return [ref for ref in vertex.parents if ref.round > self.horizon and ref not in self]
 
     def add(self, ref: Ref, vertex: Vertex) -> None:
-        """Insert a vertex that has no missing parents."""
+        """Insert a vertex under its own `ref`, unless present. The caller has checked that `missing` is empty."""
         if ref.digest not in self.vertices:
             self.vertices[ref.digest] = vertex
             links = _links.get(ref.digest)
@@ -54,18 +59,18 @@ class Graph:
             self.rounds.setdefault(ref.round, {}).setdefault(ref.author, []).append(ref)
 
     def authors(self, round: int) -> dict[int, list[Ref]]:
-        """Return a round's vertices by author."""
+        """Return a round's vertices by author. The result is not a copy, so do not change it."""
         return self.rounds.get(round, {})
 
     def link(self, ref: Ref, round: int, author: int) -> Ref | None:
-        """Return the parent of `ref` with this round and author, if any."""
+        """Return the parent of `ref` with this round and author, if any. `ref` must be present; the parent need not."""
         return self.links[ref.digest].get((round, author))
 
     def history(self, top: Ref, lowest: int, without: Container[Ref] = (), requester: int | None = None) -> list[Ref]:
         """Return `top` and its ancestors from round `lowest` on, sorted by round, author and digest.
 
-        The search stops at vertices in `without`. `requester` is the replica that requested the history, if any;
-        vertices below `lowest` are then included too if that replica seems to lack them.
+        The search omits, and stops at, vertices that are absent or in `without`, even `top`. `requester` is the replica
+        that requested the history, if any; vertices below `lowest` are then included too if it seems to lack them.
         """
         visited: set[Ref] = set()
         stack: list[Ref] = [top]
@@ -90,12 +95,13 @@ class Graph:
         return ref.author != requester and bool(by_requester[0]) and not seen
 
     def forget(self, horizon: int) -> list[Ref]:
-        """Raise the horizon and return the vertices that were dropped."""
+        """Raise the horizon, which never falls; drop and return the vertices at least SPARE_ROUNDS below it."""
         self.horizon = max(self.horizon, horizon)
         last = self.horizon - SPARE_ROUNDS
         dropped = [ref for round in sorted(self.rounds) if round <= last for ref in self._refs_in(round)]
         for ref in dropped:
             del self.vertices[ref.digest], self.links[ref.digest]
+            # Rounds are dropped whole, so the first vertex of each removes the entry for all.
             self.rounds.pop(ref.round, None)
         return dropped
 

@@ -5,6 +5,9 @@ Castro & Liskov 1999, 4.3. The header holds the state root, so the block hash se
 K is `checkpoint_interval`. A replica votes on heights above the low watermark `core.low`, up to the high watermark
 `core.high`; a stable checkpoint advances both. `core.me` is this replica's number, or None if the node has no vote.
 The *log* holds the protocol's messages for those heights. PBFT-n are rules of spec/pbft.md.
+
+A block is *final* through a quorum of COMMITs; it is *stable* once a quorum has also signed that it is final for them.
+The heights keep the order `core.checkpoint` (the last applied stable one) <= `core.low` <= `core.final`.
 """
 
 from collections.abc import Iterable
@@ -23,10 +26,12 @@ class Checkpoints:
     def __init__(self, core: Core) -> None:
         self.core = core
         self.interval = core.parameters.checkpoint_interval
-        # Replica number -> height -> vote. Only the `kept_max` highest votes of each replica are retained.
+        # Replica number -> height -> vote. Only the `kept_max` highest votes of each replica are retained: enough for
+        # every checkpoint from one watermark to the other, both included.
         self.votes: dict[int, dict[int, CheckpointVote]] = {}
         self.kept_max = core.parameters.window // self.interval + 1  # `window` is the distance of the watermarks
-        # The highest known stable checkpoint above the last final block. It is applied once its block is final.
+        # The highest stable checkpoint that came before its block was final here; `on_final` retries it. If sync takes
+        # `core.low` past it, it lingers harmlessly: `learn` ignores it, and any later one replaces it.
         self.pending_stable: Certificate | None = None
 
     def on_final(self, path: list[Header]) -> None:
@@ -56,7 +61,8 @@ class Checkpoints:
         me, low, interval = core.me, core.low, self.interval
         new_votes: dict[tuple[int, bytes], CheckpointVote] = {}
         for vote in votes:
-            # Record only other replicas' votes, for multiples of K above the low watermark.
+            # Record only other replicas' votes, for multiples of K above the low watermark. Those above the high one
+            # count too, since their quorum shows that we are behind; `kept_max` bounds their memory.
             if vote.sender != me and vote.height > low and not vote.height % interval and self._record_vote(vote):
                 new_votes[vote.height, vote.block_hash] = vote
         for vote in new_votes.values():
@@ -68,6 +74,7 @@ class Checkpoints:
         If all replicas crashed, the votes are lost: the watermarks would never advance, and voting would stop.
         """
         core = self.core
+        # Signing again cannot contradict an earlier vote, since final blocks never change.
         first_height = core.low - core.low % self.interval + self.interval
         for height in range(first_height, core.final.number + 1, self.interval):
             header = core.chain.canonical(height)
@@ -94,6 +101,7 @@ class Checkpoints:
                 # Fetch the block from the first signer. Each of `votes` is (replica number, signature).
                 core.want(certificate.block_hash, core.committee.ids[certificate.votes[0][0]])
             return
+        # Without an own vote, as on a node that does not vote, the quorum's hash is trusted unchecked.
         own_vote = self.votes.get(core.me, {}).get(certificate.height) if core.me is not None else None
         if own_vote is not None and own_vote.block_hash != certificate.block_hash:
             # The quorum contradicts our own final block, which takes more than f Byzantine replicas.
@@ -105,7 +113,8 @@ class Checkpoints:
         if self.pending_stable is not None and self.pending_stable.height <= core.low:
             self.pending_stable = None
         low = core.low
-        # Delete the votes below the watermark. They are listed first, since a dict must not change during iteration.
+        # Votes at the watermark itself stay, so that `own_votes_above` still has ours for a replica that lags. The
+        # lower ones are listed first, since a dict must not change during iteration.
         for votes, stale_height in [(held, height) for held in self.votes.values() for height in held if height < low]:
             del votes[stale_height]
 

@@ -25,7 +25,11 @@ BATCH_DELAY_MIN_MS = 1
 
 
 class Timers:
-    """State of the timers, and the adaptive view timeout."""
+    """State of the timers, and the adaptive view timeout.
+
+    After an event the engine calls `on_progress` and `on_view_change`, if they apply, and `update` last: `on_progress`
+    measures the old view timer, and `update` starts the new one with the adapted timeout.
+    """
 
     def __init__(self, core: Core) -> None:
         self.core = core
@@ -33,9 +37,9 @@ class Timers:
         self.patience = Patience(core.committee, parameters.view_timeout_ms, parameters.view_timeout_cap_ms)
         # The (view, active) for which the view timer runs, or None if stopped. `active` is False during a view change.
         self._timed_view: tuple[int, bool] | None = None
-        # (Start, duration) of the last view timer, in ns. The duration is a divisor, so it starts at 1.
+        # (Start, duration) of the last view timer in ns, kept after it stops. The duration is a divisor, hence the 1.
         self._view_timing = (0, 1)
-        # The latest view that this replica has entered.
+        # The latest view in which this replica was active since start-up, or 0. A view change's `core.view` is higher.
         self._last_entered_view = 0
         self._batch_runs = False
         self._repeat_runs = False
@@ -47,7 +51,7 @@ class Timers:
 
     @property
     def repeat_period(self) -> int:
-        """Retransmission interval in nanoseconds."""
+        """Retransmission interval in ns. It follows the configured view timeout, so it does not back off."""
         return repeat_interval(self.core.parameters.view_timeout_ms, REPEATS_PER_TIMEOUT)
 
     @property
@@ -83,13 +87,14 @@ class Timers:
 
     def on_new_view(self, message: NewView) -> None:
         """Treat a NEW-VIEW that arrives after we gave up waiting for it as proof of a slow network (PBFT-55)."""
+        # We have passed the views strictly between these two, and entered none of them since start-up.
         if self._last_entered_view < message.view < self.core.view:
             self.patience.on_lost(message.view, message.sender)
 
     def on_vote(self, vote: Vote) -> None:
         """Treat a new, late vote of an abandoned view as proof of a live primary and a slow network (PBFT-55).
 
-        A PRE-PREPARE is its primary's vote. Call before recording the vote.
+        A PRE-PREPARE is its primary's vote. Call before recording the vote, or it would look like a retransmission.
         """
         core, view = self.core, vote.view
         if view >= core.view or vote.height <= core.final.number:
@@ -103,7 +108,7 @@ class Timers:
             self.patience.on_lost(view, core.committee.primary(view))
 
     def update(self, *, view_needed: bool, batch_needed: bool, restart_view: bool) -> None:
-        """Start, restart and stop timers so that exactly the needed ones run."""
+        """Start the needed timers, and stop an unneeded view timer. `restart_view` renews it within the same view."""
         core = self.core
         view_state = (core.view, core.active)
         if core.active:
@@ -116,9 +121,12 @@ class Timers:
             timeout = self.view_timeout_ms * MILLISECOND
             core.emit(SetTimer(VIEW, timeout))
             self._timed_view, self._view_timing = view_state, (core.now, timeout)
+        # The batch timer is never restarted, so events cannot postpone it. Nor is it cancelled: its firing only permits
+        # a proposal in that one event.
         if batch_needed and not self._batch_runs:
             core.emit(SetTimer(BATCH, max(BATCH_DELAY_MIN_MS, core.parameters.batch_delay_ms) * MILLISECOND))
             self._batch_runs = True
+        # Timers fire once. This one is periodic because `fired` clears its flag before the same event's `update`.
         if not self._repeat_runs:
             core.emit(SetTimer(REPEAT, self.repeat_period))
             self._repeat_runs = True

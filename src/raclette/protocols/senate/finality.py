@@ -19,12 +19,17 @@ from raclette.protocols.senate.messages import Commit, Committed, Votes
 
 
 class Finality:
-    """Finaliser of blocks, one height at a time."""
+    """Finaliser of blocks, one height at a time.
+
+    A `Commit` is one member's vote; `Committed` announces a block with a quorum of them, its certificate. `work.height`
+    is one above `core.final`, except from `finalize` until the engine replaces `work`, later in the same event.
+    """
 
     def __init__(self, core: Core, directing: Directing) -> None:
         self.core = core
         self.directing = directing
-        # Hash of the block above the current height that was requested last.
+        # Hash of the block above the current height that was requested last; b"" before the first. It is never reset,
+        # so its request may have left `core.wanted` already.
         self._requested_ahead = b""
 
     def on_quorum(self, round_number: int, block_hash: bytes, votes: Votes) -> bool:
@@ -32,6 +37,7 @@ class Finality:
         core, work = self.core, self.core.work
         block = core.chain.block(block_hash)
         if block is None:
+            # The quorum is not lost: the engine calls again after each event while the height is undecided.
             core.fetch_from_voter(votes, block_hash)
             return False
         # `owners` has the node id of each seat's holder.
@@ -39,6 +45,7 @@ class Finality:
         # SENATE-42: the deciding round's leader and the block's director announce it.
         announces = core.me in (work.senate.leader(round_number), self._director(block.header))
         self.finalize(block.header, certificate)
+        # `work` and `core.seats` (our number of seats) still belong to the height just decided.
         own_commit = work.commits.get(core.me)
         if (
             core.seats
@@ -61,7 +68,7 @@ class Finality:
         return ticket.author
 
     def on_committed(self, peer: bytes, message: Committed) -> None:
-        """Process a peer's announcement of a final block."""
+        """Process a peer's announcement of a final block. One below our height is ignored: that height is decided."""
         core, work = self.core, self.core.work
         if message.header.number > work.height:
             # SENATE-44: the block is above our height, so fetch it with its ancestors. Its senate cannot be checked
@@ -75,12 +82,13 @@ class Finality:
             self._accept_certified(peer, message.block, message.certificate)
 
     def on_block(self, peer: bytes | None, block: Block, certificate: bytes) -> None:
-        """Process a block from sync: a certified or a requested one."""
+        """Process a block from sync: one with a certificate, or a requested one whose `certificate` is empty."""
         core, work = self.core, self.core.work
         if block.number == work.height and certificate:
             self._accept_certified(peer, block, certificate)
         elif block.number == work.height and block.hash in core.wanted and block.parent_hash == work.parent.hash:
             import_block(core.chain, block)  # executes and keeps the block, without finalising it
+        # Close the request only if the chain holds the block; otherwise the engine keeps asking for it.
         if core.chain.header(block.hash) is not None:
             core.wanted.pop(block.hash, None)
 
@@ -110,4 +118,5 @@ class Finality:
         core.emit(Finalize(header.hash, certificate))
         core.final = header
         core.forget_bodies(header.number)  # deletes the engine's stored copies of blocks up to this height
+        # This also drops a request for a higher block; its next announcement opens that again.
         core.wanted.clear()

@@ -37,7 +37,12 @@ SHORTEST_REPEAT_NS = 50 * MILLISECOND
 
 
 class Timers:
-    """State of the timers. Late firings of stopped timers are ignored."""
+    """State of the timers. Late firings of stopped timers are ignored.
+
+    Between heights the engine calls `stop_all` and `record_latency`, which reads the old `core.work`; it then replaces
+    `core.work` and calls `begin_height`. `begin_round` follows once a block is needed, and at each later round. Every
+    timer fires once; the engine sets REPEAT and DOUBT again itself.
+    """
 
     def __init__(self, core: Core) -> None:
         self.core = core
@@ -55,14 +60,16 @@ class Timers:
         The sample is capped, so that an outage during one height cannot lengthen later timeouts without bound.
         """
         prepared_at = self.core.work.prepared_at
+        # None means that we sent no new PREPARE at this height, so there is nothing to measure.
         if prepared_at is not None:
             timeout_max_ns = max(self.core.parameters.round_timeout_cap_ms * MILLISECOND, self.round_timeout_ns)
+            # `round_timeout_ns` multiplies by the same factor, so this sample cannot raise it above `timeout_max_ns`.
             latency_max_ns = timeout_max_ns // LATENCIES_PER_ROUND
             self._latencies_ns.append(min(self.core.now - prepared_at, self.round_timeout_ns, latency_max_ns))
 
     @property
     def voting_latency_ns(self) -> int:
-        """The voting latency in ns, from PREPARE to decision: the median of the last heights, or 0 (SENATE-37)."""
+        """The time in ns from PREPARE to decision: the lower median of the samples, or 0 without any (SENATE-37)."""
         return sorted(self._latencies_ns)[(len(self._latencies_ns) - 1) // 2] if self._latencies_ns else 0
 
     def set(self, name: str, delay: int) -> None:
@@ -84,7 +91,7 @@ class Timers:
         return True
 
     def begin_round(self, entry_delay: int) -> None:
-        """Start the timers of the round that we are in."""
+        """Start this round's timers, replacing the last round's. `entry_delay` (ns) ends within the entry window."""
         self.set(ENTRY, entry_delay)
         self.set(WINDOW, self.window)
         self.set(ROUND, self.round_timeout_ns)
@@ -100,11 +107,12 @@ class Timers:
             end = self.core.final.timestamp * SECOND + interval
             remaining_ns = max(SECOND, end - time_of_day(self.core.chain, self.core.now)) if is_restart else interval
             self._idle_end = end if remaining_ns < interval else 0
+            # Never wait longer than the interval, even if the last block is dated ahead of our clock.
             self.set(IDLE, min(remaining_ns, interval))
 
     @property
     def idle_due_since(self) -> int | None:
-        """For the health report: since when an empty block is due, as in `_idle_end`; None if none is due."""
+        """For the health report: None unless an empty block is due; then `_idle_end`, where 0 names no time."""
         return None if IDLE in self._running else self._idle_end
 
     @property
@@ -115,6 +123,7 @@ class Timers:
         # `LONGEST_MS` (four minutes) limits the cap's growth, but never lowers a configured cap.
         cap_ms = max(cap_ms, min(cap_ms << min(round_number // ROUNDS_PER_CAP, DOUBLINGS_MAX), LONGEST_MS))
         timeout_ms = min(cap_ms, parameters.round_timeout_ms << min(round_number, DOUBLINGS_MAX))
+        # The cap limits only the doubling; the measured latency may take the timeout beyond it.
         return max(timeout_ms * MILLISECOND, LATENCIES_PER_ROUND * self.voting_latency_ns)
 
     @property

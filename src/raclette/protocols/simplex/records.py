@@ -4,7 +4,8 @@ The host writes a record before it sends the message that depends on it. Notariz
 rebuilt after all replicas crash, and bodies because the chain only guarantees to keep final blocks.
 
 An *iteration* is one leader's turn. A replica votes for the leader's block, and for a *dummy* block on timeout; a
-*notarization* is a quorum of either vote. FINALIZE is the second vote, for a notarized block (spec/simplex.md).
+*notarization* is a quorum of either vote. FINALIZE is the second vote, for a notarized block (spec/simplex.md). A
+`Certificate` is a quorum of any of the three, as its `phase` says; a *proof* is the record of a notarization.
 """
 
 from collections.abc import Mapping
@@ -29,8 +30,11 @@ PROOF = b"proof/"
 class Promises:
     """The replica's voting record, which keeps it from contradicting itself after a restart.
 
-    `voted` is the hash of the block that it voted for in `iteration`, and `dummied` whether it voted for the dummy
-    there. The last two fields describe its latest FINALIZE. An empty hash means no such vote.
+    - `voted` is the hash of the block that it voted for in `iteration`, or empty.
+    - `dummied` says whether it voted for the dummy there. It may do so after voting for the block, but then sends no
+      FINALIZE for that iteration. Both fields are reset when `iteration` advances.
+    - `finalized_iteration` and `finalized_hash` are its latest FINALIZE vote (0 and empty for none); that block need
+      not be final. The vote is cast on leaving an iteration, so `finalized_iteration` < `iteration`.
     """
 
     iteration: int = 1
@@ -42,7 +46,7 @@ class Promises:
 
 @dataclass
 class Restored:
-    """The persisted part of a replica's state."""
+    """The persisted part of a replica's state. Without a STATE record it has cast no vote, so the defaults hold."""
 
     promises: Promises = field(default_factory=Promises)
     certificates: list[Certificate] = field(default_factory=list)
@@ -50,7 +54,7 @@ class Restored:
 
 
 def proof_key(certificate: Certificate) -> bytes:
-    """Return a certificate's record key, unique per iteration and phase."""
+    """Return a notarization's record key. It has the phase, since an iteration may notarize both block and dummy."""
     return PROOF + certificate.iteration.to_bytes(8, "big") + bytes((certificate.phase,))
 
 
@@ -68,9 +72,13 @@ def encode_promises(promises: Promises) -> bytes:
 
 
 def restore(codec: Codec, records: Mapping[bytes, bytes]) -> Restored:
-    """Decode all records, given by key. Raises StoreDamaged, which names the unreadable record."""
+    """Decode all records, given by key.
+
+    Raises StoreDamaged, which names the unreadable record. Skipping it could make the replica forget a vote.
+    """
     state = Restored()
     read_records(records, partial(_read, codec, state))
+    # Parents come before their children; the hash only breaks ties.
     state.blocks.sort(key=lambda block: (block.number, block.hash))
     state.certificates.sort(key=lambda certificate: certificate.iteration)
     return state

@@ -40,17 +40,20 @@ class SignsOfLife(Approvals):
 class Presence:
     """Tracker of the nodes that are online during `term`. Times are seconds since 1970.
 
-    `is_linked(node_id)` is true for this node itself, and for a linked peer that is known to have reached the term.
-    `is_silent(node_id)` says whether that node is known not to sign, which outweighs its signs of life (TERM-57).
+    - *Linked* (`is_linked`): this node itself, or a connected peer known to have reached the term, unless silent.
+    - *Online*, or *up*: linked now, or seen within RECENT_S.
+    - *Silent* (`is_silent`): known not to sign. Such a node may be online, but its seats do not count (TERM-57).
     """
 
     def __init__(
         self, term: Term, is_linked: Callable[[bytes], bool], is_silent: Callable[[bytes], bool] = lambda node_id: False
     ) -> None:
         self._term, self._is_linked, self._is_silent = term, is_linked, is_silent
-        # By node: when it was last linked or had a new signature, by this node's clock.
+        # By node: when it was last linked or had a new heartbeat, for any record. This is our clock, whereas a
+        # heartbeat's `issued` is the signer's, so RECENT_S may be far shorter than DRIFT_S.
         self._last_seen: dict[bytes, int] = {}
-        # Record hash -> the latest signature of each node.
+        # Record hash -> each node's latest heartbeat, kept for relaying and so that a replay is no new sign of life.
+        # Nothing is deleted: the engine adds heartbeats only for approved records, and makes a new tracker each term.
         self._heartbeats: dict[bytes, dict[bytes, Approval]] = {}
 
     def add(self, signs: SignsOfLife, now: int) -> None:
@@ -65,7 +68,7 @@ class Presence:
                 latest[heartbeat.signer], self._last_seen[heartbeat.signer] = heartbeat, now
 
     def note_links(self, record: TermRecord, now: int) -> None:
-        """Remember the record's validators that are linked now."""
+        """Mark the record's linked validators as seen, so that they stay online for RECENT_S if the link drops."""
         self._last_seen.update(dict.fromkeys(filter(self._is_linked, record.validators), now))
 
     def sign(self, record: TermRecord, signer: Signer, now: int) -> SignsOfLife:
@@ -79,6 +82,7 @@ class Presence:
     def _is_up(self, node_id: bytes, now: int) -> bool:
         """Return whether the node is linked, or has shown a sign of life within `RECENT_S`."""
         seen = self._last_seen.get(node_id)
+        # With `abs`, a clock that is set far back does not keep an old sign of life recent.
         return self._is_linked(node_id) or (seen is not None and abs(now - seen) <= RECENT_S)
 
     def shortfall(self, record: TermRecord, now: int) -> str:
@@ -89,6 +93,7 @@ class Presence:
         # replaced.
         renewed = self._term.renewed(record)
         silent = [node_id for node_id in record.validators if self._is_silent(node_id) or node_id in renewed]
+        # The two lists are disjoint, so each node is reported, and its seats subtracted, once.
         offline = [node_id for node_id in record.validators if node_id not in silent and not self._is_up(node_id, now)]
         seats = committee.seats - seats_of(committee, silent + offline)
         if seats >= committee.quorum:
@@ -101,7 +106,7 @@ class Presence:
         return ", and ".join(reasons)
 
     def silent_newcomers(self, record: TermRecord, signers: Collection[bytes]) -> str:
-        """Return a status suffix naming the silent newcomers that have not approved (`signers`); empty for none."""
+        """Return a status suffix naming the silent newcomers outside `signers`, the approvers; empty for none."""
         silent = _hex_list([one for one in self._term.newcomers(record) if one not in signers and self._is_silent(one)])
         cause = "as after a restore or with active = false (`raclette status` there says what to do)"
         # An empty `silent` is returned as it is.
