@@ -16,16 +16,20 @@ BLOCK_TRANSACTIONS_MAX = 20_000
 
 @dataclass(frozen=True)
 class Block:
-    """A header and its raw transactions in order."""
+    """A header and its raw transactions in order.
+
+    Neither construction nor decoding checks the body against the header or BLOCK_BYTES_MAX; `Chain.check` does. Until
+    then, two blocks with the same `hash` may have different bodies.
+    """
 
     header: Header
     transactions: tuple[bytes, ...] = ()
 
     @classmethod
     def with_hashes(cls, header: Header, transactions: tuple[bytes, ...], hashes: tuple[bytes, ...]) -> "Block":
-        """Create a block whose transaction hashes are already known."""
+        """Create a block without hashing its body. The caller guarantees that `hashes` match `transactions`."""
         block = cls(header, transactions)
-        block.__dict__["transaction_hashes"] = hashes  # fills the cached property
+        block.__dict__["transaction_hashes"] = hashes  # `cached_property` looks here; `frozen` does not guard it
         return block
 
     @property
@@ -40,7 +44,7 @@ class Block:
 
     @property
     def parent_hash(self) -> bytes:
-        """The header's parent."""
+        """The hash of the previous block's header."""
         return self.header.parent_hash
 
     @cached_property
@@ -55,7 +59,7 @@ class Block:
 
     @property
     def encoded(self) -> bytes:
-        """RLP of header and body: a whole block as one string."""
+        """The whole block: an RLP list of two byte strings, each of which holds RLP itself."""
         return rlp.encode([self.header.encoded, self.encoded_body])
 
     @classmethod
@@ -70,7 +74,8 @@ class Block:
 
         Stops at the first nested item or beyond BLOCK_TRANSACTIONS_MAX, which bounds the cost of hostile input.
         """
-        # `header_at` reads an RLP prefix: whether the item is a list, and where its payload starts and ends.
+        # `header_at(data, offset, limit)` reads an RLP prefix, not a block header: whether the item is a list, and
+        # where its payload starts and ends. It raises if the item passes the limit, so no slice below is cut short.
         is_list, offset, end = rlp.header_at(data, 0, len(data))
         if not is_list or end != len(data):
             raise DecodeError("body-shape", "not one list and nothing else")

@@ -4,6 +4,9 @@ It indexes canonical blocks in *turns* of a few milliseconds; indexing while a b
 consensus. A *mention* is one occurrence of an address in a transaction, or among the accounts that a block pays
 (*earnings*). *Checkpoints* record the progress: the last indexed block and some of its ancestors. After a
 reorganisation, indexing resumes from the newest checkpoint that is still canonical.
+
+Rows are only hints, which readers check against the chain, so those of reverted blocks may stay. Writing a row twice is
+harmless, and a checkpoint is stored in one batch with its block's last rows, so a crash only repeats work.
 """
 
 from collections.abc import Callable, Iterator
@@ -50,17 +53,20 @@ class Index:
         self.reader: Reader = store  # for queries of the index
         self._chain, self._find_mentions, self._store = chain, mention_finder(ledger), store
         self._decode = decode or ledger.decode
-        # (number, hash) of each checkpoint, newest first.
+        # (number, hash) of each checkpoint, newest first. Each of these blocks is fully indexed.
         self._checkpoints = _read_checkpoints(store.get(Table.META, REACHED_KEY) or b"")
-        # The block being indexed, its remaining (position, raw transaction, receipt), and whether any of its
-        # transactions so far may pay a fee.
+        # The partly indexed block; None between blocks. The next two fields apply only to it: its remaining (position,
+        # raw transaction, receipt), and whether any of its transactions so far may pay a fee.
         self._header: Header | None = None
         self._remaining: Iterator[tuple[int, bytes, Receipt]] = iter(())
         self._has_fees = False
 
     @property
     def reached(self) -> int:
-        """The number of the last indexed canonical block. Pruned blocks (below `chain.first`) count as indexed."""
+        """The number of the last indexed canonical block. Pruned blocks (below `chain.first`) count as indexed.
+
+        Without a canonical checkpoint, this is one below the first block to index, so it may be -1.
+        """
         canonical = self._chain.canonical
         lowest = max(self._chain.genesis.number, self._chain.first) - 1  # a fork of another chain starts above 0
         for number, block_hash in self._checkpoints:
@@ -80,6 +86,7 @@ class Index:
                     batch.put(Table.INDEX, row_of(mention, header.number, index), b"")
                 # A UTXO transaction (no nonce) may pay a fee although its `fee` per gas is rounded down to 0.
                 self._has_fees |= bool(header.base_fee or transaction.fee or transaction.nonce is None)
+            # A block that uses up the budget exactly is finished by the next turn, with an empty chunk.
             if len(chunk) < budget:  # the block is finished
                 # Earnings belong to no transaction, so they get the position `BLOCK_END`, after all of them.
                 for account in self._earners(header):
@@ -98,7 +105,7 @@ class Index:
         return bool(batch.operations)
 
     def _earners(self, header: Header) -> list[bytes]:
-        """Return the accounts that the block may pay."""
+        """Return the accounts that the block may pay. Call it after the last transaction: it reads `_has_fees`."""
         try:
             reward = self._chain.reward_of(header) if header.number > self._chain.genesis.number else 0
         except RacletteError:  # the reward depends on pruned blocks
@@ -108,7 +115,7 @@ class Index:
         return [header.beneficiary, *others] if self._has_fees or own_part(reward) else others
 
     def _current_block(self) -> Header | None:
-        """Return the block being indexed, else the next one, else None."""
+        """Return the partly indexed block if still canonical and kept; else start the next. None if there is none."""
         chain = self._chain
         if self._header is not None and chain.is_canonical(self._header) and not chain.is_pruned(self._header.number):
             return self._header
@@ -127,6 +134,7 @@ class Index:
 
     def _older_checkpoints(self, number: int) -> Iterator[tuple[int, bytes]]:
         """Yield (number, hash) of ancestors of block `number` at doubling distances, down to the final block."""
+        # No reorganisation reverts the finalised block, so no checkpoint is needed below it.
         step = 1
         while number > self._chain.finalized.number:
             number = max(number - step, self._chain.finalized.number)
@@ -136,7 +144,8 @@ class Index:
                 yield number, header.hash
 
     def clear(self) -> Iterator[int]:
-        """Delete the index, yielding the number of rows of each deleted batch."""
+        """Delete the index as the caller iterates, yielding each batch's row count. Do not call `turn` meanwhile."""
+        # The checkpoints go first, so that an interrupted deletion leaves none that vouches for missing rows.
         self._checkpoints, self._header = [], None
         batch = Batch()
         batch.delete(Table.META, REACHED_KEY)

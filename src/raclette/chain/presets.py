@@ -1,6 +1,8 @@
 """Preset genesis allocations with publicly known keys, for tests, demos and benchmarks. Never use them for money.
 
-An account's key is a hash of its index. Balances are multiples of ether (10**18 wei), so wallets show the same numbers.
+An *allocation* (`alloc`) is the genesis file's map from address to initial account. A *sample account* has a key that
+is derived from its index alone, so it is the same on every chain. A preset funds the first few of them, its *owners*.
+Balances are in wei, and multiples of ether (10**18 wei), so wallets show round numbers.
 """
 
 from collections.abc import Mapping
@@ -12,6 +14,7 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import CURVE_ORDER, AccountKey, checksum_address
 from raclette.primitives.units import ETHER
 
+# The owners of the preset "bank", and the balance of each. `sample_key` accepts higher indices too.
 SAMPLE_ACCOUNTS = 1_000
 SAMPLE_BALANCE = 100 * ETHER
 # Total balance of the presets with few, rich owners.
@@ -28,6 +31,7 @@ def sample_key(index: int) -> AccountKey:
 
 def is_sample(address: bytes) -> bool:
     """Return whether this is one of the first 100 sample accounts, which include all of `raclette up`'s wallet."""
+    # Callers warn that the key is public. False does not prove it secret: "bank" funds more sample accounts.
     return address in _sample_addresses()
 
 
@@ -57,7 +61,7 @@ def even_alloc(owners: int, each: int) -> dict[str, Any]:
     return alloc
 
 
-# Presets with equal balances. Name: (owners, wei of each).
+# Name -> (owners, wei of each), the arguments of `even_alloc`. The preset "unequal" does not fit this form.
 PRESETS: Mapping[str, tuple[int, int]] = {
     "bank": (SAMPLE_ACCOUNTS, SAMPLE_BALANCE),
     "genic": (1, RICH_TOTAL),
@@ -72,6 +76,7 @@ _UNEQUAL_PERCENT = (32, 28, 24, 16)
 def preset_alloc(name: str) -> dict[str, Any]:
     """Return the `alloc` of a preset. Raises ConfigError for an unknown name."""
     if name == "unequal":
+        # The balance 0 is a placeholder. Entries are in index order, so account 0 gets the largest share.
         alloc = even_alloc(len(_UNEQUAL_PERCENT), 0)
         for entry, percent in zip(alloc.values(), _UNEQUAL_PERCENT, strict=True):
             entry["balance"] = str(RICH_TOTAL * percent // 100)

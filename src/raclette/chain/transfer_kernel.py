@@ -6,9 +6,12 @@ leaves all errors to Python. The result has big-endian numbers:
     digest (32)  r (32)  s (32)  parity (1)  hash (32)  chain id (8)  nonce (8)  gas (8)
     max priority fee (32)  max fee (32)  value (32)  receiver (20)  start and end of data (2 each)
 
+`digest` is what the sender signed; `hash` covers the signature too, and identifies the transaction. The data is not
+copied: its bounds are offsets in the input. The caller still checks the chain id, the nonce and the signature.
+
 A *kernel* never runs as Python: `raclette.compiler` translates it to machine code. `raw` is the memory address of the
 raw transaction, `offset` an offset in it, and `out` the address to write to. The offset 0 means failure. The helpers
-pass it on, so a series of reads needs only one check at its end.
+pass it on, so a series of reads needs only one check at its end. No field starts at 0, where the type byte is.
 """
 
 from __future__ import annotations
@@ -17,11 +20,11 @@ from raclette.chain.trie.subtree_kernel import LIST, put_prefix
 from raclette.primitives.kernel import copy, exported, fill, load8, scratch, store8, u64
 from raclette.primitives.kernel.keccak import keccak
 
-# Longer transactions are skipped: hashing dominates their cost.
+# Longer raw transactions are left to Python: hashing dominates their cost. Every offset thus fits in two bytes.
 TEXT_BYTES_MAX = 2_048
 # The type byte of EIP-1559.
 _TYPE = 2
-# Offsets of the result's fields, and its total size.
+# Offsets of the result's fields, and its total size. The digest is at 0; `_TIP` is the max priority fee.
 _R, _S, _PARITY, _HASH, _CHAIN, _NONCE, _GAS = 32, 64, 96, 97, 129, 137, 145
 _TIP, _FEE, _VALUE, _TO, _DATA, _DATA_END, ANSWER_BYTES = 153, 185, 217, 249, 269, 271, 273
 # Most bytes before the first field: the type and the RLP list header.
@@ -30,7 +33,10 @@ _HEAD_MAX = 4
 
 @exported
 def read_transfer(raw: u64, size: u64, out: u64) -> u64:
-    """Write the fields and return their size; 0 for another type, an access list or an unusual encoding."""
+    """Decode the `size` bytes at `raw` into `out`, and return ANSWER_BYTES, for which `out` must have room.
+
+    Returns 0 for another type, a contract creation, an access list or an unusual encoding; `out` is then undefined.
+    """
     if size < _HEAD_MAX or size > TEXT_BYTES_MAX or load8(raw) != _TYPE:
         return 0
     # The list header is 0xF8 and one length byte, or 0xF9 and two. RLP allows only the shortest form.
@@ -51,6 +57,7 @@ def read_transfer(raw: u64, size: u64, out: u64) -> u64:
     offset = _copy_number(raw, offset, size, out + _FEE, 32)
     offset = _copy_number(raw, offset, size, out + _GAS, 8)
     receiver, offset = _string_bounds(raw, offset, size)
+    # This also catches any failure so far, which makes both bounds 0.
     if offset - receiver != 20:
         return 0
     copy(out + _TO, raw + receiver, 20)
@@ -73,7 +80,7 @@ def read_transfer(raw: u64, size: u64, out: u64) -> u64:
 
 
 def _string_bounds(raw: u64, offset: u64, end: u64) -> tuple[u64, u64]:
-    """Return the start and end of a canonical string; zeros if there is none or `offset` is 0."""
+    """Return the payload's bounds for the canonical RLP string at `offset`; zeros if there is none or `offset` is 0."""
     if offset == 0 or offset >= end:
         return 0, 0
     prefix = load8(raw + offset)
@@ -82,7 +89,8 @@ def _string_bounds(raw: u64, offset: u64, end: u64) -> tuple[u64, u64]:
     offset += 1
     length = prefix - 0x80
     if prefix >= 0xB8:
-        # A string of more than 55 bytes: one or two length bytes follow the prefix.
+        # A string of more than 55 bytes: one length byte (0xB8) or two follow. Higher prefixes mean lists or oversized
+        # strings. Demanding two more bytes rejects nothing valid, since the payload follows as well.
         if prefix > 0xB9 or offset + 2 > end:
             return 0, 0
         length = load8(raw + offset)
@@ -101,6 +109,7 @@ def _copy_number(raw: u64, offset: u64, end: u64, out: u64, width: u64) -> u64:
     """Copy a number, right-aligned in `width` bytes. Return the next item's offset; 0 if invalid or too large."""
     start, stop = _string_bounds(raw, offset, end)
     size = stop - start
+    # RLP forbids leading zeros. The number 0 is the empty string: nothing is copied, and `out` is already zeroed.
     if stop == 0 or size > width or (size > 0 and load8(raw + start) == 0):
         return 0
     copy(out + width - size, raw + start, size)

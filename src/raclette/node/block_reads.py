@@ -1,7 +1,11 @@
 """Block queries shared by all implementations of `view.NodeView`.
 
-RPC and the explorer read blocks through these. `Chain` returns None both for an unknown block and for one that pruning
-has deleted; this layer raises `Pruned` for the latter. Block 0 is never pruned.
+RPC and the explorer must tell a block that does not exist from one that pruning has deleted. `Chain` returns None for
+both; this layer raises `Pruned` for the latter. A query by hash can do so only while the header survives, since nothing
+else gives the block's number.
+
+A *known* block may be on any branch; a *canonical* one is the head or its ancestor. Blocks are kept from `first` on,
+and their states from `oldest_state` on, which is never lower.
 """
 
 from collections.abc import Callable, Sequence
@@ -17,13 +21,14 @@ from raclette.primitives.errors import Pruned
 
 def require_kept(first: int, low: int, high: int) -> None:
     """Raise Pruned if a node that keeps the blocks from `first` on lacks one of those from `low` to `high`."""
+    # Block 0 is never pruned. Both bounds are inclusive, and an empty range (`low > high`) lacks nothing.
     low = max(low, 1)
     if low < first and low <= high:
         raise Pruned(f"block {low}" if low == high else f"blocks {low} to {min(high, first - 1)}", first)
 
 
 class BlockReads:
-    """The part of `view.NodeView` that needs only a chain. A query of a pruned block raises Pruned, not None."""
+    """The part of `view.NodeView` that needs only a chain. Subclasses add the rest, and may override the defaults."""
 
     # Defaults for `NodeView`: the customary tip in wei per gas, and whether RPC's "pending" block must reflect the
     # whole mempool at once.
@@ -56,14 +61,14 @@ class BlockReads:
         return self._chain.oldest_state
 
     def header(self, block_hash: bytes) -> Header | None:
-        """Return the header of a known block."""
+        """Return a block's header; None if unknown. Raises Pruned if only the header is left of the block."""
         header = self._chain.header(block_hash)
         if header is not None:
             require_kept(self.first, header.number, header.number)
         return header
 
     def canonical(self, number: int) -> Header | None:
-        """Return the canonical header at `number`."""
+        """Return the canonical header at `number`; None above the head. Raises Pruned."""
         require_kept(self.first, number, number)
         return self._chain.canonical(number)
 
@@ -98,7 +103,7 @@ class BlockReads:
         return self._chain.headers_beside()
 
     def locate(self, transaction_hash: bytes) -> Located | None:
-        """Find a transaction in the canonical chain."""
+        """Find a transaction in the canonical chain; None if it is absent or pruned. Never raises Pruned."""
         location = self._chain.locate(transaction_hash)
         if location is None:
             return None
@@ -109,9 +114,9 @@ class BlockReads:
         return Located(header, index, self._decode(block.transactions[index]))
 
     def prove(self, block_hash: bytes, key: bytes) -> list[bytes] | None:
-        """Return the trie nodes from the state root to `key`."""
+        """Return the trie nodes from the block's state root to `key`; None if that state is unavailable or pruned."""
         return self._chain.prove(block_hash, key)
 
     def prove_slots(self, block_hash: bytes, address: bytes, slots: Sequence[int]) -> list[list[bytes]] | None:
-        """Return the trie nodes from an account's storage root to each slot."""
+        """Return the trie nodes from an account's storage root to each slot; None as in `prove`."""
         return self._chain.prove_slots(block_hash, address, slots)

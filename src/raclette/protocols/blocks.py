@@ -1,8 +1,13 @@
 """Building and receiving blocks, for the protocols that finalise them with certificates (a quorum's signatures).
 
-A *core* is the shared state of a consensus engine (`protocols.core`): `core.final` is its last final header, and
-`core.wanted` has its open block requests. `core.frame` is the outer engine, if this one is nested in another; its
-*mark* is the two header fields that it controls.
+To *import* a block is to execute it and add it to the chain's tree. That commits the node to nothing; only finalising
+does. A block is either *announced* by a peer's `Decided` message, or *synced*: downloaded by the node.
+
+A *core* is the shared state of a consensus engine (`protocols.core`):
+
+- `core.final` is its last final header.
+- `core.wanted` maps the hash of each requested block to the peer that was asked. `core.want` opens a request.
+- `core.frame` has the rules of an enclosing engine, or defaults. Its *mark* sets a header's `mix_hash` and `nonce`.
 
 These are functions, not methods of a core, so that they cannot clash with names in users' subclasses (`protocols.kit`).
 """
@@ -36,7 +41,7 @@ def build_block(core: CommitteeCore, parent: Header, extra_data: bytes) -> Block
 
 
 def import_block(chain: ChainView, block: Block) -> bool:
-    """Execute a block, so that the chain holds it if it is valid, and return whether it is."""
+    """Import a block and return whether that succeeded. Repeating it is harmless. Consensus rules are not checked."""
     try:
         chain.check(block)
     except PeerFault:  # the block is invalid, or its parent is unknown
@@ -46,6 +51,7 @@ def import_block(chain: ChainView, block: Block) -> bool:
 
 def import_announced(core: FinalisingCore, peer: bytes, message: Decided) -> bool:
     """Return whether the chain holds an announced block now; fetch it from `peer` if its body or parent is missing."""
+    # The caller decodes the certificate and finalises. A fetched block arrives later, through `import_synced`.
     header = message.header
     if core.chain.header(header.hash) is not None:
         return True
@@ -77,8 +83,10 @@ def import_synced(
             return False
         if header.number > core.final.number and import_block(core.chain, block):
             finalize(header, proof)
+    # Any open request will do, since the block may be an ancestor of the requested one.
     elif core.wanted and core.final.number < header.number <= core.final.number + unfinal_max:
         import_block(core.chain, block)
+    # An ignored or invalid block also gives True, but its request stays open unless the chain holds the block.
     if core.chain.header(header.hash) is not None:
         core.wanted.pop(header.hash, None)
     return True

@@ -20,7 +20,8 @@ MS_PER_S = 1_000
 class Tolerance(NamedTuple):
     """Outage tolerance: any `offline` of `nodes` may be offline.
 
-    With one more, the chain halts after `halts_after_s` seconds on average (0: at once; None: only if all are offline).
+    With one more, the chain halts after `halts_after_s` seconds on average. 0 means at once, or within half a second.
+    None means that a single node keeps the chain going, so `offline` is all the others.
     """
 
     nodes: int
@@ -34,11 +35,13 @@ class Tolerance(NamedTuple):
         """Warning text if the chain tolerates fewer offline nodes than other parameters would, else None."""
         # The fewest offline nodes that a well-configured chain of this size should tolerate.
         expected_offline = 1 if self.has_own_thresholds else max(1, (self.nodes - 1) // 3)
+        # No parameters could help a lone node, or improve on a chain that needs only one.
         if self.nodes == 1 or self.halts_after_s is None or self.offline >= expected_offline:
             return None
         when = f"within {_format_duration(self.halts_after_s)} on average" if self.halts_after_s else "at once"
         advice = "this protocol needs more nodes" if self.has_own_thresholds else "use at least 4 nodes of equal weight"
         conclusion = f"{self.offline} may be offline" if self.offline else advice
+        # The subject is `offline + 1` nodes, which is singular only if `offline` is 0.
         verb = "are" if self.offline else "is"
         return f"if {self.offline + 1} of {self.nodes} nodes {verb} offline, the chain halts {when}; {conclusion}"
 
@@ -47,13 +50,15 @@ def tolerance_of(genesis: Genesis, nodes: int) -> Tolerance | None:
     """Return the tolerance of `nodes` nodes under this genesis; None if unknown. Raises ConfigError."""
     protocol = find_protocol(genesis.protocol)
     parameters = parse_parameters(protocol.parameters, genesis.protocol_parameters)
-    # A protocol that `enrolls` weights votes by stake. Otherwise each listed validator, or else each node, counts once.
+    # A protocol that `enrolls` weights votes by stake. Otherwise each listed validator counts once (`voters` is their
+    # number). The argument `nodes` matters only for a protocol with neither stakes nor such a list.
     stakes = _stakes(genesis.alloc) if protocol.enrolls else [1] * getattr(parameters, "voters", nodes)
     return tolerance(parameters, stakes)
 
 
 def tolerance(parameters: ProtocolParameters, stakes: Sequence[int]) -> Tolerance | None:
-    """Return the tolerance under these parameters, with one node per stake; None if unknown."""
+    """Return the tolerance with one node per stake; None if the protocol gives no estimate."""
+    # Find the smallest outage that halts the chain; one node fewer is tolerated. That of all nodes needs no test.
     for offline in range(1, len(stakes)):
         # The probability of a halt at each block while the `offline` largest stakers are down.
         chance = parameters.outage(stakes, offline)
@@ -71,11 +76,12 @@ def tolerance(parameters: ProtocolParameters, stakes: Sequence[int]) -> Toleranc
 def _stakes(alloc: Mapping[str, Mapping[str, object]]) -> list[int]:
     """Return the balances of the accounts that have a voting node."""
     balances = [entry.get("balance", 0) for entry in alloc.values() if "node" in entry]
+    # Genesis may give a balance as a decimal or 0x string; base 0 reads both.
     return [balance if isinstance(balance, int) else int(str(balance), 0) for balance in balances]
 
 
 def _format_duration(seconds: int) -> str:
-    """Format a duration with a single unit."""
+    """Format a duration, rounded down, in the largest unit that fits at least twice, or else in seconds."""
     for name, size in (("days", 86_400), ("hours", 3_600), ("minutes", 60)):
         if seconds >= 2 * size:
             return f"{seconds // size:,} {name}"

@@ -26,8 +26,9 @@ COSTLY_MAX, PEER_COSTLY_MAX = 32, 8
 # After so many failures, a queue is retried only when its cause arrives, and no longer at each head.
 QUEUE_FAILURES_MAX = 16
 
-# Offers a peer's transaction to the pool. Returns its present cause if it is still early, and whether the attempt was
-# *costly*: it verified proofs, or checked a new transaction without making the pool larger.
+# Offers (peer, transaction) to the pool, and returns (cause, is costly). The cause is None if the transaction is
+# *settled*: accepted, already known or refused for good. A *costly* attempt verified proofs, or checked a new
+# transaction without making the pool larger.
 Attempt: TypeAlias = Callable[[bytes, Transaction], tuple[bytes | None, bool]]
 
 
@@ -36,7 +37,8 @@ class _Queue:
     """One peer's transactions that wait for the same cause, by nonce."""
 
     transactions: list[Transaction] = field(default_factory=list)
-    # Failed retries and sweeps since a transaction last left the queue.
+    # Failed retries, and sweeps, since the queue was created or last *advanced*: a retry removed its first transaction.
+    # Adding a transaction resets neither, so a peer cannot keep a stuck queue alive that way.
     failures: int = 0
     sweeps: int = 0
 
@@ -50,6 +52,7 @@ class _PeerBuffer:
     size: int = 0
 
     def remove(self, cause: bytes, index: int) -> None:
+        """Remove a transaction, and its queue if that was the last one: no queue in `queues` stays empty."""
         waiting = self.queues[cause].transactions
         transaction = waiting.pop(index)
         self.hashes.remove(transaction.hash)
@@ -67,6 +70,7 @@ class EarlyTransactions:
 
     def __init__(self, validators: Callable[[], Collection[bytes]] = tuple) -> None:
         self._validators = validators  # returns the current validators' node ids; by default none
+        # By peer. Only `sweep` removes empty buffers, so `retry` can rely on them even if it causes evictions.
         self._buffers: dict[bytes, _PeerBuffer] = {}
 
     def __len__(self) -> int:
@@ -87,9 +91,11 @@ class EarlyTransactions:
         waiting.insert(index, transaction)
         buffer.hashes.add(transaction.hash)
         buffer.size += max(transaction.size, ITEM_BYTES_MIN)
+        # `bisect_right` has put the new transaction directly after the one that it replaces, if any.
         if index and transaction.nonce is not None and waiting[index - 1].nonce == transaction.nonce:
             buffer.remove(cause, index - 1)
-        # Evict from the peer with the lowest priority: the last transaction of its last queue.
+        # Evict from the peer with the lowest priority: the last transaction of its last queue, which may be the one
+        # just added. The highest nonce goes first, since the lower ones do not depend on it.
         while sum(other.size for other in self._buffers.values()) > BYTES_MAX:
             victim = self._buffers[max((one for one in self._buffers if self._buffers[one].size), key=self._rank)]
             victim.remove(next(reversed(victim.queues)), index=-1)
@@ -97,7 +103,8 @@ class EarlyTransactions:
     def retry(self, arrived: Collection[Transaction], attempt: Attempt, *, is_new_head: bool) -> None:
         """Retry the transactions that waited for the `arrived` ones; after a new head, the others too."""
         costly: Counter[bytes] = Counter()
-        # A chain of payments may have come from several peers, so each round can enable another.
+        # A chain of payments may have come from several peers, so each round's settled transactions count as arrived in
+        # the next. They have left their queues, so the loop ends. All rounds share the budget `costly`.
         while self._buffers and (arrived or is_new_head):
             causes = dict.fromkeys(cause for parent in arrived for cause in (parent.hash, parent.sender))
             settled: list[Transaction] = []
@@ -115,6 +122,7 @@ class EarlyTransactions:
     def _retry_queue(self, peer: bytes, cause: bytes, attempt: Attempt, costly: Counter[bytes]) -> list[Transaction]:
         """Retry a queue in nonce order until a transaction still has the same cause; return those no longer early."""
         buffer, settled = self._buffers[peer], []
+        # Look the queue up each time: `remove`, or an eviction by `keep`, may have deleted it.
         while _has_retry_budget(peer, costly) and (queue := buffer.queues.get(cause)):
             transaction = queue.transactions[0]
             new_cause, is_costly = attempt(peer, transaction)
@@ -136,6 +144,7 @@ class EarlyTransactions:
         for buffer in self._buffers.values():
             for cause, queue in list(buffer.queues.items()):
                 queue.sweeps += 1
+                # Sweeps are ten seconds apart. The first may come just after `keep`, so only the second drops.
                 while queue.sweeps > 1 and queue.transactions:
                     buffer.remove(cause, index=-1)
         self._buffers = {peer: buffer for peer, buffer in self._buffers.items() if buffer.queues}

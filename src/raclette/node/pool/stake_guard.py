@@ -4,6 +4,8 @@ Only *enrolled* accounts, which have registered a node, vote with their stake. I
 *last holder*) spends it all or withdraws its node, no further block can be decided. Proposers leave out such an
 *ending* transaction (`chain.last_stake`). With this guard, the transaction handler also refuses it from clients and
 drops it from the pool.
+
+A miss here is safe, since the proposer checks again. "Pending" and "pooled" both mean in the mempool.
 """
 
 from collections.abc import Sequence
@@ -21,18 +23,24 @@ PENDING_MAX = 16
 
 
 class StakeGuard:
-    """Checks of transactions on the head's state. `check` executes nothing while several accounts can vote."""
+    """Checks of transactions on the head's state. `check` executes nothing while several accounts can vote.
+
+    The handler calls `check` before it pools a client's transaction, and `find_in_pool` after a new head. Neither
+    changes the pool or the state: the handler drops what is found.
+    """
 
     def __init__(self, chain: Chain, mempool: Mempool) -> None:
         self._chain, self._mempool = chain, mempool
-        # Cache of `_last_holder`: (head hash, result).
+        # Cache of `_last_holder`: (head hash, result). The empty hash matches no head.
         self._cached_holder: tuple[bytes, bytes | None] = b"", None
-        # The sender that `suspect` has named, until `find_in_pool` has checked it.
+        # The sender that `suspect` has named last, until `find_in_pool` has checked it. An overwritten one is named
+        # again when this node next leaves its transaction out of a block.
         self._suspect: bytes | None = None
 
     def check(self, transaction: Transaction) -> None:
         """Raise Refused if the transaction, after its sender's pending ones, would leave no stake that can vote."""
         holder = self._last_holder()
+        # A transaction that is already pooled is left to `find_in_pool`.
         if holder is None or transaction.hash in self._mempool:
             return
         # Another sender's transaction matters only if it spends several UTXOs, which `conflicts` lists. Its `sender` is
@@ -40,8 +48,10 @@ class StakeGuard:
         if transaction.sender != holder and len(transaction.conflicts) < 2:
             return
         nonce, pending = transaction.nonce, self._pending(transaction.sender)
-        # The pending transactions that would run first. On a ledger without nonces, that may be any of them.
+        # The pending transactions that would run first; one with the same nonce would be replaced. On a ledger without
+        # nonces, any of them may run first.
         before = [other for other in pending if nonce is None or other.nonce is None or other.nonce < nonce]
+        # At PENDING_MAX, `before` may be incomplete. If an earlier transaction is the ending one, this is not to blame.
         if len(before) < PENDING_MAX and self._find_ending([*before, transaction]) is transaction:
             raise Refused(
                 LAST_STAKE,

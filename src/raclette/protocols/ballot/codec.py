@@ -2,7 +2,13 @@
 
 Decoding checks form and size, but no signature. It attaches a *claim* (signer, digest, signature) for each vote, which
 the node verifies before the engine sees the message. A *certificate* is the set of votes that elected a block.
-`messages` describes the five kinds. BAL-n are rules of spec/ballot.md.
+Whether they suffice for that block is left to the engine. The kinds of message:
+
+- `Candidate`: a mined block that stands for election, with its parent's certificate (empty if that is genesis).
+- `Vote`: one vote. `Ballots`: several votes, retransmitted together.
+- `Question`: a request for a block's certificate. `Elected`: a block's own certificate, never empty.
+
+`height` and `number` both mean a block's position; a *round* is one attempt to elect it. BAL-n: see spec/ballot.md.
 """
 
 from collections.abc import Callable
@@ -77,6 +83,7 @@ class Codec(Immutable):
 
     def read_certificate(self, height: int, data: bytes) -> Certificate:
         """Decode a certificate of this chain. Raises InvalidCertificate."""
+        # The encoding omits chain and height. Both enter the digests, so with a wrong height the signatures fail.
         return decode_certificate(self._chain_id, height, data, self._rounds_max)
 
     def _certificate_claims(self, height: int, certificate: bytes) -> tuple[Claim, ...]:
@@ -89,13 +96,16 @@ class Codec(Immutable):
             raise DecodeError(error.reason, error.detail) from error
 
     def _candidate(self, items: list[Item]) -> Candidate:
+        # `expect` demands exactly that many items, and `as_bytes(item, n)` exactly n bytes. Both raise DecodeError.
         header_item, certificate = expect(items, 2)
         header = Header.decode(as_bytes(header_item))
+        # `make_candidate` needs a parent's height, which must not be negative.
         if header.number < 1:
             raise DecodeError("ballot-height", "block 0 is no candidate")
         return self.make_candidate(header, as_bytes(certificate))
 
     def _vote(self, items: list[Item]) -> Vote:
+        # `_rounds_max` does not apply here: `polls` checks the round of a single vote.
         height, round_item, block_hash, voter, signature = expect(items, 5)
         return self.make_vote(
             u64(height),

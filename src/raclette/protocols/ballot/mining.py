@@ -27,7 +27,13 @@ DRAFTS_MAX = 4
 
 
 class Mining:
-    """Candidates of one node."""
+    """One node's miner, which is in one of these states.
+
+    - Waiting after `on_head`: `_head` is None, and `MINE` will start the search, unless `on_pending` does so first.
+    - Searching: `_drafts` is not empty, and `MINE` is set for the next renewal.
+    - Idle: no drafts, for lack of transactions or, in version 2, just after sealing. `start` resumes the search.
+    - Paused: no drafts, and `start` does nothing until the head changes.
+    """
 
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
         self._chain = setup.chain
@@ -35,6 +41,7 @@ class Mining:
         self._node_id = setup.signer.public_key
         self._parameters = parameters
         self._hardest_wins = parameters.voting_version == 2
+        # Oldest first; all extend `_head` at `_difficulty`. (The class `Draft` is only the request to build one.)
         self._drafts: list[Block] = []
         # Hash of the drafts' parent, and whether mining has stopped until the head changes.
         self._head: bytes | None = None
@@ -81,6 +88,7 @@ class Mining:
         self._drafts.append(block)
         del self._drafts[:-DRAFTS_MAX]
         refresh = SetTimer(MINE, parameters.time_refresh_ms * MILLISECOND)
+        # Each effect replaces its running predecessor, so there is never a second search or timer.
         return [Seal(block.header, target_of(self._difficulty)), refresh]
 
     def on_pending(self, now: int, head: Header) -> list[Effect]:
@@ -89,7 +97,8 @@ class Mining:
 
     def on_candidate(self, now: int, head: Header, difficulty: int) -> list[Effect]:
         """Search for a candidate twice as hard as the one just seen on `head` (BAL-53)."""
-        # A candidate that is easier than the one being searched for changes nothing.
+        # The engine reports our own candidates too, which resumes the search after `complete_block`. One that is easier
+        # than the one being searched for changes nothing, nor does one seen before `start` has run on `head`.
         if not self._hardest_wins or self._is_paused or self._head != head.hash or difficulty < self._difficulty:
             return []
         self._drafts.clear()
@@ -109,6 +118,7 @@ class Mining:
         for draft in self._drafts:
             # The prehash omits the nonce, so it is the same before and after sealing.
             if draft.header.prehash == sealed.prehash:
+                # A second nonce now finds no draft. `MINE` may stay set, since `start` respects the pause.
                 self._drafts.clear()
                 self._is_paused = not self._hardest_wins  # in version 1, a later candidate cannot beat this one
                 return Block(sealed, draft.transactions)

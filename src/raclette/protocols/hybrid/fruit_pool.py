@@ -4,6 +4,9 @@ Snail blocks form the hybrid protocol's proof-of-work chain. A *fruit* is an eas
 committee seat. It names an earlier block, its *pointer*, and may be included once, within `freshness` blocks after it.
 One fruit in `expected` wins a *lottery*, a separate hash of its nonce, and is then also a block.
 
+With `freshness` 3, a fruit that points to block 10 is *fresh* for blocks 11 to 13. From 14 on it cannot be included,
+but only at 17 has it *expired*, and leaves the miner's pool.
+
 `lookup` returns a header by hash, and `fruits_of` the fruit hashes in a block. HYB-n are rules of spec/hybrid.md.
 """
 
@@ -30,9 +33,10 @@ WAITING_MAX = 8_192
 
 @dataclass(frozen=True)
 class FruitRules:
-    """Fruit rules of one chain: `expected` fruits per block (0: none allowed); `by_work` weights seats by work.
+    """Fruit rules of one chain: `expected` fruits per block on average (0: none allowed).
 
-    `seal` checks a header's proof of work against a target, the largest valid hash.
+    `seal` checks a header's proof of work against a target, the largest valid hash. `by_work` is read only by
+    snail_chain.py: whether the draw of seats weights fruits by their work, or all alike.
     """
 
     expected: int
@@ -78,21 +82,23 @@ class FruitRules:
         lookup: Lookup,
         fruits_of: Callable[[bytes], tuple[bytes, ...]],
     ) -> tuple[Fruit, ...]:
-        """Return the fruits for a child of `parent`, and drop expired ones from `waiting`."""
+        """Return the fruits for a child of `parent`, and drop expired ones from `waiting`, the pool by fruit hash."""
         if not self.expected or not waiting:
             return ()
         window = ancestors(parent, self.freshness, lookup)
         included, number = self._included(window, fruits_of), parent.number + 1
         for key in [key for key, fruit in waiting.items() if self._is_expired(fruit, number, lookup)]:
             del waiting[key]
+        # No work is checked here: every pooled fruit has passed `is_wanted`.
         return choose_fruits(waiting.values(), number, self.freshness, window.get, included)
 
     def is_wanted(self, fruit: Fruit, head: Header, lookup: Lookup) -> bool:
-        """Return whether to keep and relay a fruit: its work is valid and the next block could include it (HYB-43)."""
+        """Return whether to keep and relay a fruit: its work is valid and it is fresh for the next block (HYB-43)."""
         pointer = lookup(fruit.pointer)
         if not self.expected or pointer is None or not self.has_work(fruit, pointer):
             return False
-        # A pointer on another branch may lie above our head. The fruit is then judged for the pointer's child.
+        # An empty reason means acceptance. If `lookup` finds a pointer above `head`, the fruit is judged for the
+        # pointer's child. Accepting an already included fruit is safe, since `pick` leaves it out.
         return not rejection_reason(fruit, max(head.number, pointer.number) + 1, self.freshness, lookup, included=())
 
     def _is_expired(self, fruit: Fruit, number: int, lookup: Lookup) -> bool:
@@ -106,4 +112,5 @@ class FruitRules:
     def _included(
         self, window: dict[bytes, Header], fruits_of: Callable[[bytes], tuple[bytes, ...]]
     ) -> frozenset[bytes]:
+        """Return the hashes of the fruits in `window`. Older blocks cannot hold a fruit that is still fresh."""
         return frozenset(fruit_hash for block_hash in window for fruit_hash in fruits_of(block_hash))

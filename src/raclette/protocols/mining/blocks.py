@@ -3,6 +3,16 @@
 A *rule* (`rule.Rule`) is a user's variant of Bitcoin's fork choice, rewards or difficulty. A *stale* block is a mined
 block outside the chain; a later block may *reference* it, as Ethereum did with uncles. On a node, `chain_blocks`
 implements `Block`. The *solvers*, which search for the best attack on a rule, use `PlainBlock` and `Race`.
+
+On a node, `Block` has these edge cases:
+
+- One block may have several objects, hence `==` and not `is`.
+- `parent` also becomes None after at most `chain_blocks.LOOKBACK` steps back, so None does not imply height 0.
+- A referenced block's own `references` are empty.
+- `timestamp` is the same on all nodes, but `arrival` is not. Reading it where nodes must agree raises Misuse, as does
+  reading the new block's `hash` in `Rule.rewards`.
+- A chain block without a recorded arrival, as after a restart, counts as the first of its height, received at its
+  timestamp.
 """
 
 from collections.abc import Sequence
@@ -75,7 +85,7 @@ class PlainBlock:
     arrival: Arrival | None = None
     work: int = 1
     timestamp: int = 0
-    hash: bytes = bytes(32)
+    hash: bytes = bytes(32)  # blocks may share this default, since equality ignores it
 
     def __repr__(self) -> str:
         return f"<block {self.height}>"

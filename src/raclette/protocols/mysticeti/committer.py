@@ -5,6 +5,12 @@ one *slot*. A leader's vertex of round r, the *proposal*, is *supported* by each
 *certified* by each of r+2 (a *witness*) that refers to a supporting quorum. If these two rounds leave a slot open, a
 later committed leader vertex, the *anchor*, decides it. Quorums count *seats*, the replicas' voting weights.
 
+A slot is *committed* (`Verdict(ref)`), *skipped* (`Verdict(None)`) or still *open* (None in place of a verdict). A
+`Ref` names a vertex by round, author (a replica's number) and digest.
+
+An equivocator may count on both sides of a vote. That is safe, since any two quorums share an honest replica, which
+supports at most one proposal per slot. So at most one is ever certified, and none if a quorum omits the leader.
+
 MYS-n are rules of spec/mysticeti.md. Source: Babel et al., "Mysticeti: Reaching the Limits of Latency with Uncertified
 DAGs", 2024, section 3.
 """
@@ -46,6 +52,7 @@ class Committer:
 
     def decide(self, after: Slot, top: int) -> list[tuple[Slot, Verdict]]:
         """Return the consecutive decided slots after `after` (MYS-24). `top` is the graph's highest round."""
+        # Slots above round `top - WAVE` have no witnesses yet, and are left for a later call.
         slots = [
             Slot(round, rank)
             for round in range(after.round, top - WAVE + 1)
@@ -55,6 +62,7 @@ class Committer:
         verdicts: dict[Slot, Verdict | None] = {}
         # Go backwards, since an open slot needs the verdicts of later slots to find its anchor.
         for slot in reversed(slots):
+            # `Verdict(None)` is a non-empty tuple and thus true: only an open slot falls through the `or`.
             verdicts[slot] = self._decide_directly(slot) or self._decide_indirectly(slot, slots, verdicts)
         decided: list[tuple[Slot, Verdict]] = []
         for slot in slots:
@@ -65,7 +73,7 @@ class Committer:
         return decided
 
     def awaits_votes(self, round: int) -> bool:
-        """Return whether a leader vertex of `round` lacks a supporting quorum but can still get one."""
+        """Return whether a proposal of `round` lacks a quorum of *votes* (supporters) but can still get one."""
         # `graph.authors(round)` maps each author to its vertices of that round; only an equivocator has several.
         committee, voters = self._committee, self._graph.authors(round + 1)
         proposals = self._graph.authors(round)
@@ -112,13 +120,13 @@ class Committer:
     def _decide_indirectly(
         self, slot: Slot, slots: Sequence[Slot], verdicts: dict[Slot, Verdict | None]
     ) -> Verdict | None:
-        """Decide a slot from the history of the first later slot that is not skipped (MYS-23)."""
+        """Decide a slot from its anchor: the first slot, ANCHOR or more rounds later, that is not skipped (MYS-23)."""
         for later in slots:
             if later.round < slot.round + ANCHOR:
                 continue
             verdict = verdicts[later]
             if verdict is None:
-                return None
+                return None  # it may yet become the anchor, and all replicas must use the same one
             if verdict.chosen is not None:
                 return self._verdict_from_anchor(verdict.chosen, slot)
         return None
@@ -126,6 +134,8 @@ class Committer:
     def _verdict_from_anchor(self, anchor: Ref, slot: Slot) -> Verdict:
         """Commit the slot's proposal if an ancestor of `anchor` certifies it; otherwise skip the slot."""
         author = self._leaders(slot.round)[slot.rank]
+        # Skipping is safe: if any replica has committed directly, a quorum of witnesses certifies the proposal, and the
+        # anchor's history includes one of them.
         ancestors = self._graph.history(anchor, lowest=slot.round + WAVE)
         witnesses = [ref for ref in ancestors if ref.round == slot.round + WAVE]
         for proposal in self._graph.authors(slot.round).get(author, ()):
@@ -134,7 +144,7 @@ class Committer:
         return Verdict(None)
 
     def forget(self) -> None:
-        """Drop cached results for vertices that have left the graph."""
+        """Drop cached results for proposals that have left the graph. Call it after `Graph.forget`."""
         known = self._graph.vertices
         self._certified = {
             (witness, proposal): holds for (witness, proposal), holds in self._certified.items() if proposal in known
@@ -145,7 +155,8 @@ class Committer:
         pair = witness.digest, proposal.digest
         if pair not in self._certified:
             graph = self._graph
-            # `graph.links` has each vertex's references by (round, author). Their targets may have left the graph.
+            # `graph.links` has each vertex's references by (round, author). A target can be absent only if it is too
+            # old to be ordered; `graph.link` would raise for it.
             supporters = [
                 author
                 for (round, author), ref in graph.links[witness.digest].items()

@@ -5,6 +5,9 @@ bodies are recorded too, and thus written twice: a prepared block must survive a
 keeps only final blocks. Keeping every checked block in the chain would also retain those of Byzantine peers.
 
 A *record* is a key and value in the node's database. A view's *base* is the block that its first new proposal extends.
+
+A *prepared certificate* is a quorum of PREPAREs, which our next VIEW-CHANGE must show. The *stable checkpoint* is a
+final block that a quorum has confirmed. It moves the *low watermark*, the height up to which voting is closed.
 """
 
 from collections.abc import Mapping
@@ -41,10 +44,13 @@ class Restored:
     base_height: int = 0
     base_hash: bytes = b""
     new_view: NewView | None = None
+    # Our last request for a view. If that is above `view`, we stopped during a view change; otherwise it is obsolete.
     view_change: ViewChange | None = None
     prepared: Certificate | None = None
     checkpoint: Certificate | None = None
+    # May include votes of earlier views or closed heights, which `recovery` ignores.
     votes: dict[int, tuple[int, bytes]] = field(default_factory=dict)
+    # The voted blocks and their ancestors, lowest first, so that each is imported after its parent.
     blocks: list[Block] = field(default_factory=list)
 
 
@@ -71,12 +77,14 @@ def encode_view(codec: Codec, view: int, base_height: int, base_hash: bytes, new
 
 def encode_certificate(codec: Codec, certificate: Certificate) -> bytes:
     """Encode a prepared or stable-checkpoint certificate as the RLP of [view, height, hash, signers, signatures]."""
+    # `joined_items` encodes view, height and hash. `codec` is needed only for decoding.
     return encode_signed(joined_items(certificate.statement), certificate.votes)
 
 
 def restore(codec: Codec, records: Mapping[bytes, bytes]) -> Restored:
-    """Read everything back. Raises StoreDamaged naming the record."""
+    """Decode all records, without verifying signatures. Raises StoreDamaged naming an undecodable record."""
     state = Restored()
+    # Calls `_read` with each key and value. A field without a record keeps its default, as on the first start.
     read_records(records, partial(_read, codec, state))
     state.blocks.sort(key=lambda block: (block.number, block.hash))
     return state
@@ -89,6 +97,7 @@ def _read(codec: Codec, state: Restored, key: bytes, value: bytes) -> None:
         state.view, state.base_height = bytes_to_int(view, size_max=8), bytes_to_int(height, size_max=8)
         state.base_hash = as_bytes(base_hash, 32)
         message = codec.decode(as_bytes(proof)) if proof else None
+        # An empty proof gives None. `isinstance`, here and below, narrows the type: no other kind is written.
         state.new_view = message if isinstance(message, NewView) else None
     elif key == VIEW_CHANGE:
         message = codec.decode(value)

@@ -12,6 +12,10 @@ A *director* is a lottery winner that builds a candidate block. A proposal's `re
 that justifies its round, and empty in round 0. A node that sends COMMIT is *locked* on that block, so its later
 TIMEOUTs must name that lock or a higher one. A *lock rank* is the lock's round plus 1, or 0 for no lock. A `Claim` is
 (author, digest, signature), and `Statements` computes the digests. SENATE-n are rules of spec/senate.md.
+
+The encoders check nothing: the caller passes two conflicting messages of one author and height. `check_evidence` takes
+untrusted bytes, and checks the conflict but no signature. It recomputes both digests from the stated fields, so a false
+kind, height or round makes the signatures fail.
 """
 
 from raclette.primitives import rlp
@@ -32,7 +36,7 @@ def two_votes(first: Vote, second: Vote) -> bytes:
 
 
 def two_proposals(first: Proposal, second: Proposal) -> bytes:
-    """Encode evidence of two proposals of one leader in one round."""
+    """Encode evidence of two proposals in one round by its leader, the voter that picks among the candidates."""
     signed: list[Encodable] = [
         [message.header.hash, hash_justification(message.justification)] for message in (first, second)
     ]
@@ -54,13 +58,15 @@ def shows_amnesia(commit: Commit, timeout: Timeout) -> bool:
 
 
 def _omits_lock(commit_round: int, block_hash: bytes, timeout_round: int, lock_rank: int, lock_hash: bytes) -> bool:
+    # After a COMMIT in round 2, an honest TIMEOUT has rank 3 and that block, or a higher rank and any block.
     is_older = lock_rank < commit_round + 1
     is_other_block = lock_rank == commit_round + 1 and lock_hash != block_hash
+    # A TIMEOUT of an earlier round proves nothing, since it may have been signed before the COMMIT.
     return timeout_round >= commit_round and (is_older or is_other_block)
 
 
 def amnesia(commit: Commit, timeout: Timeout) -> bytes:
-    """Encode evidence of a TIMEOUT that omits its author's lock."""
+    """Encode evidence of a TIMEOUT that omits its author's lock. Valid only if `shows_amnesia` holds."""
     excuse = timeout.excuse
     first = [int_to_bytes(commit.round), commit.block_hash]
     second = [int_to_bytes(excuse.lock_rank), excuse.lock_hash]
@@ -92,7 +98,7 @@ def check_evidence(statements: Statements, evidence: bytes) -> tuple[Claim, Clai
         digests = _amnesia_digests(statements, height, round_number, as_list(first), as_list(second))
     elif kind == PROPOSAL:
         digests = _proposal_digests(statements, height, round_number, as_list(first), as_list(second))
-    else:
+    else:  # `_digest` rejects unknown kinds
         first_hash, second_hash = as_bytes(first, HASH_BYTES), as_bytes(second, HASH_BYTES)
         if first_hash == second_hash:
             raise DecodeError("evidence", "does not show a contradiction")
@@ -119,6 +125,7 @@ def _digest(statements: Statements, kind: int, height: int, round_number: int, b
 def _proposal_digests(
     statements: Statements, height: int, round_number: int, first: list[rlp.Item], second: list[rlp.Item]
 ) -> tuple[bytes, bytes]:
+    """Return the digests of two proposals. The blocks must differ: one block with two reasons is no conflict."""
     if len(first) != 2 or len(second) != 2:
         raise DecodeError("evidence", "a proposal is a hash and a reason")
     first_hash, second_hash = as_bytes(first[0], HASH_BYTES), as_bytes(second[0], HASH_BYTES)
@@ -134,9 +141,11 @@ def _proposal_digests(
 def _amnesia_digests(
     statements: Statements, height: int, round_number: int, first: list[rlp.Item], second: list[rlp.Item]
 ) -> tuple[bytes, bytes]:
+    """Return the digests of the COMMIT and of the TIMEOUT, whose round is `round_number`. Raises DecodeError."""
     if len(first) != 2 or len(second) != 2:
         raise DecodeError("evidence", "a lock is a round and a hash")
     commit_round, rank = bytes_to_int(first[0], size_max=8), bytes_to_int(second[0], size_max=8)
+    # `as_bytes` demands exactly this length: without a lock (rank 0), the hash must be empty.
     block_hash, lock_hash = as_bytes(first[1], HASH_BYTES), as_bytes(second[1], HASH_BYTES if rank else 0)
     if not _omits_lock(commit_round, block_hash, round_number, rank, lock_hash):
         raise DecodeError("evidence", "the timeout shows the lock")

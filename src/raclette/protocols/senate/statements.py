@@ -1,11 +1,13 @@
 """Digests that senate nodes sign or use as VRF input, and the header's extra data.
 
-Each digest is bound to the chain, to height and round where they apply, and to a domain per kind of statement.
+Each digest is bound to the chain, to height and round where they apply, and to a domain per kind of statement, so a
+signature cannot be replayed elsewhere. Nothing is verified here: the node verifies each `Lot` and each `Claim` (a
+signature with its author and digest). SENATE-n are rules of spec/senate.md.
 
-At each height, stakeholders draw lottery *tickets* from that height's *seed*. The winner (*director*) builds the block
-and draws the next seed. A *lot* is such a draw: an output of a verifiable random function (VRF) with its proof. *Alpha*
-is RFC 9381's name for the input. The *senate* is the height's committee, whose seats are drawn by stake. A `Claim` is a
-signature to be verified, with its author and digest. SENATE-n are rules of spec/senate.md.
+- A *lot* is an output of a verifiable random function (VRF) with its proof. *Alpha* is RFC 9381's name for the input.
+- A *ticket* is the lot that a stakeholder draws from a height's *seed*, to compete for building that block.
+- A *director* has a winning ticket and builds a *candidate* block. Its second lot determines the next height's seed.
+- The *senate* is the height's committee, drawn by stake. Each round's *leader*, a member, proposes one candidate.
 """
 
 from collections.abc import Sequence
@@ -22,11 +24,11 @@ from raclette.primitives.signing import LOT_BYTES, NODE_ID_BYTES, Claim, Lot, di
 class Extra(NamedTuple):
     """SENATE-18: a header's `extra_data`: director, seed, VRF lots for ticket and next seed, and senate hash."""
 
-    director: bytes
-    seed: bytes
+    director: bytes  # its node id
+    seed: bytes  # of this block's own height; the engine checks that it is `seed_after(parent)`
     ticket: bytes
-    next_lot: bytes
-    senate_root: bytes
+    next_lot: bytes  # the hash of its output is the next height's seed
+    senate_root: bytes  # from `Statements.senate_root`; a plain hash, not a Merkle root
 
     def encode(self) -> bytes:
         """Return the RLP (394 bytes)."""
@@ -58,9 +60,9 @@ class Statements(Immutable):
 
     def seed_after(self, header: Header) -> bytes:
         """Return the seed of the height above `header` (SENATE-13). Raises DecodeError."""
-        if header.number == 0:
+        if header.number == 0:  # genesis has no director, and so no lot
             return digest_of("raclette/senate/first-seed", self.chain_id, self.genesis_hash)
-        # Reading a lot's output needs neither its author nor its input.
+        # The empty author and input are placeholders: only verifying needs them, for which `lots` supplies them.
         return sha256(Lot(b"", b"", read_extra(header).next_lot).output)
 
     def ticket_alpha(self, height: int, seed: bytes) -> bytes:
@@ -80,7 +82,7 @@ class Statements(Immutable):
         )
 
     def senate_root(self, owners: Sequence[tuple[bytes, int]]) -> bytes:
-        """Return the hash of the (node, seats) pairs, which are sorted by node."""
+        """Return the hash of the (node id, number of seats) pairs, which the caller must have sorted by node id."""
         return digest_of("raclette/senate/root", self.chain_id, *(part for owner in owners for part in owner))
 
     # --- signatures -----------------------------------------------------------------------------------------------
@@ -97,11 +99,12 @@ class Statements(Immutable):
         return digest_of("raclette/senate/proposal", self.chain_id, height, round_number, block_hash, reason)
 
     def vote_digest(self, phase: str, height: int, round_number: int, block_hash: bytes) -> bytes:
-        """Return the digest of a PREPARE or COMMIT (SENATE-3)."""
+        """Return the digest of a vote; `phase` is `Prepare.kind` or `Commit.kind` (SENATE-3)."""
         return digest_of("raclette/senate/" + phase, self.chain_id, height, round_number, block_hash)
 
     def timeout_digest(self, height: int, round_number: int, lock_rank: int, lock_hash: bytes) -> bytes:
         """Return the digest of a TIMEOUT; `lock_rank` is 1 + the round of the signer's locked block, or 0 for none."""
+        # A signer *locks* a block on a quorum of PREPAREs. `lock_hash` is that block's hash, and empty at rank 0.
         return digest_of("raclette/senate/timeout", self.chain_id, height, round_number, lock_rank, lock_hash)
 
     def claims(self, digest: bytes, votes: Sequence[tuple[bytes, bytes]]) -> tuple[Claim, ...]:

@@ -3,6 +3,10 @@
 An *iteration* is one leader's turn. It ends with a *notarization*: a quorum of votes for the leader's block, or for the
 *dummy* block, which skips the iteration. A vote's `phase` names the certificate that it counts towards.
 
+A notarized block is not yet final: its iteration may have a notarized dummy too. It becomes final with a quorum of
+FINALIZEs, which rules that out, since no honest replica sends both FINALIZE and DUMMY in one iteration. Skipped
+iterations add no block, so an iteration is not a height.
+
 A `Claim` is a signature with its author and digest. The node verifies all `claims()` of a message before the engine
 sees it, and a field `proof` holds them precomputed. `sender` is the author's replica number, not the delivering peer.
 """
@@ -19,7 +23,7 @@ from raclette.protocols.simplex.statements import DUMMY_HASH, Certificate, Phase
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """One replica's signed statement on an iteration."""
+    """Base of VOTE, DUMMY and FINALIZE: one replica's signed statement. Only the subclasses have a `phase`."""
 
     iteration: int
     block_hash: bytes
@@ -61,7 +65,7 @@ VOTES: dict[Phase, type[Vote]] = {kind.phase: kind for kind in (BlockVote, Dummy
 
 
 def make_vote(phase: Phase, iteration: int, block_hash: bytes, sender: int, claim: Claim) -> Vote:
-    """Build a vote of the class for `phase`."""
+    """Build a vote of the class for `phase`. A DUMMY ignores `block_hash`, so its `claim` must sign DUMMY_HASH."""
     return VOTES[phase](iteration, DUMMY_HASH if phase is Phase.DUMMY else block_hash, sender, claim)
 
 
@@ -73,7 +77,7 @@ class Proposal:
     sender: int
     claim: Claim
     certificates: tuple[Certificate, ...]
-    proof: tuple[Claim, ...]
+    proof: tuple[Claim, ...]  # `claim`, and one claim for each vote in `certificates`
     # The body travels separately, so this is None until the node attaches it with `with_block`.
     block: Block | None = None
     kind: ClassVar[str] = "proposal"
@@ -93,13 +97,13 @@ class Proposal:
 
     @property
     def vote(self) -> BlockVote:
-        """The leader's vote in it."""
+        """The leader's VOTE. `claim` signs an ordinary VOTE, so it counts towards the notarization as it is."""
         return BlockVote(self.iteration, self.header.hash, self.sender, self.claim)
 
 
 @dataclass(frozen=True, slots=True)
 class Notarized:
-    """Relayed notarization, which moves all replicas to the next iteration."""
+    """Relayed notarization of a block or of the dummy, which moves replicas past the certificate's iteration."""
 
     certificate: Certificate
     proof: tuple[Claim, ...]
@@ -126,7 +130,8 @@ class Finalized(Decided):
 class Status:
     """STATUS: unsigned progress report to direct peers, which answer with what the sender lacks.
 
-    `final` is the iteration of the last final block, `gap` the first later one for which the sender has no certificate.
+    All fields are iterations of the sender: `iteration` is its current one, and `final` that of its last final block.
+    `gap` is the first after `final` for which it has no notarization; it equals `iteration` if none is missing.
     """
 
     iteration: int

@@ -3,6 +3,8 @@
 A *term* is the period of one validator set, and its last block is the *border*. The *outer engine* (engine.py) runs one
 *instance* of the BFT protocol per term. On the wire, an envelope has a *label* that names its term. The node verifies
 the signatures in `claims()` before an engine sees a message. TERM-n are rules of spec/terms.md.
+
+The class `Border` holds a border's header and certificate, and the record that names the next term's validators.
 """
 
 from dataclasses import dataclass, replace
@@ -16,16 +18,17 @@ from raclette.primitives.signing import Claim
 from raclette.protocols.terms.history import Term
 from raclette.protocols.terms.record import Border
 
-# The first byte of each of the outer engine's messages. The protocols' own messages begin with lower bytes.
+# The first byte of each of the outer engine's messages. The protocols' own messages begin with lower bytes, so those of
+# term 0 can travel bare (except by TERM-8). Approvals are validators' signatures on the next term's record.
 ENVELOPE, APPROVALS, HANDOVER = b"\xf0", b"\xf1", b"\xf2"
-# TERM-18: the prefix of validators' heartbeats (presence.py). It looks like an envelope without a label, which earlier
-# releases drop as a message of another term.
+# TERM-18: the prefix of validators' heartbeats (presence.py). No real envelope begins so, since a label starts with the
+# byte 1. Earlier releases drop it as a message of another term.
 SIGNS_OF_LIFE = ENVELOPE + b"\x00"
 
 
 @dataclass(frozen=True, slots=True)
 class Enveloped:
-    """A message of the instance of a term after term 0."""
+    """A message of the instance of a term after term 0. Create it with `envelop`, which gives it the inner `kind`."""
 
     kind: ClassVar[str] = "enveloped"
 
@@ -49,20 +52,21 @@ class Enveloped:
 
 @dataclass(frozen=True, slots=True)
 class EnvelopedBlock(Enveloped):
-    """An enveloped message that carries a block. `block` is None until the body is attached with `with_block`."""
+    """An envelope whose `header` and `block` mirror the inner message's. `block` is None until the body is attached."""
 
     header: Header
     block: Block | None
 
     def with_block(self, block: Block) -> "EnvelopedBlock":
         """Return a copy with the body attached to envelope and inner message."""
+        # The test only narrows the type: `envelop` uses this class only for messages that carry a block.
         inner = self.inner.with_block(block) if carries_block(self.inner) else self.inner
         return replace(self, inner=inner, block=block)
 
 
 @cache
 def _subclass(base: type, kind: str, is_vote: bool, decides: bool) -> type:
-    """Return a subclass with an inner message's kind and traits.
+    """Return a subclass with an inner message's kind and traits; cached, so that like messages share one class.
 
     The node reads these class attributes, and so treats the envelope like its content: it counts votes for health
     checks, and while far behind it may skip messages that are useless once their block is decided (`decides`).
@@ -88,7 +92,8 @@ def envelop(term: Term, inner: Message) -> Message:
 class Closed:
     """TERM-7: a message that was left undecoded, usually since it names another `term`.
 
-    No instance sees it. The outer engine uses `term` to notice peers that are ahead or behind.
+    "Closed" means unopened; the term need not have ended. No instance sees the message, so it needs no verifying.
+    `term` is a number, unlike `Enveloped.term`, and only a hint that the peer is ahead or behind.
     """
 
     kind: ClassVar[str] = "other-term"
@@ -119,7 +124,10 @@ class Handover:
 
 @dataclass(frozen=True, slots=True)
 class Reset:
-    """TERM-41: the operator's order to follow an uncertified border. It has no encoding, so no peer sends it."""
+    """TERM-41: the operator's order to follow an uncertified border. It has no encoding, so no peer sends it.
+
+    Unlike a `Handover`, it proves nothing: it replaces a quorum that is lost for good, and so cannot sign.
+    """
 
     kind: ClassVar[str] = "reset"
 
