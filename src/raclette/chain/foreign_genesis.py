@@ -12,7 +12,7 @@ from typing import Any
 
 from raclette.primitives.spelling import did_you_mean
 
-# Header fields that are zero in every block 0, or null before the fork that introduces them.
+# Header fields that a genesis cannot choose here. Each is dropped if it has its standard value (`_is_ignorable`).
 _ZERO_FIELDS = (
     *("number", "slotNumber", "gasUsed", "parentHash", "parentBeaconBlockRoot", "excessBlobGas", "blobGasUsed"),
     *("mixHash", "mixhash"),
@@ -25,7 +25,7 @@ _FOREIGN_SETTINGS = re.compile(
     r"\w+(Block|Time)|terminalTotalDifficulty(Passed)?|daoForkSupport|blobSchedule|depositContractAddress|ethash|clique|"
     r"ibft2?|istanbul|qbft|isQuorum|zeroBaseFee|discovery|evmStackSize|contractSizeLimit|(maxCode|txn)Size\w*"
 )
-# The settings that activate a hard fork.
+# The subset of `_FOREIGN_SETTINGS` that activates hard forks.
 _FORK_SETTINGS = re.compile(r"\w+(Block|Time)|terminalTotalDifficulty")
 # Ledgers that receive those activations as their parameter `fork`.
 _LEDGERS_WITH_FORKS = ("evm",)
@@ -34,7 +34,8 @@ _LEDGERS_WITH_FORKS = ("evm",)
 def respelled(data: Mapping[str, Any], keys: Collection[str]) -> dict[str, Any]:
     """Return `data` with its keys in the letter case that `keys` has; geth and Besu ignore case.
 
-    A key stays as it is if its value is null, or if `data` has it in a second spelling.
+    For example, "chainid" becomes "chainId". A key stays as it is if its value is null, if `data` has the proper
+    spelling too, or if another spelling also has a value. So no value ever overwrites another.
     """
     by_lower_case = {key.lower(): key for key in keys}
     spellings = Counter(key.lower() for key, value in data.items() if value is not None)
@@ -55,22 +56,24 @@ def strip_ignored_keys(
     """
     data = respelled(data, (*keys, *_ZERO_FIELDS))
     cleaned = {key: value for key, value in data.items() if not _is_ignorable(key, value)}
-    unused = [key for key in data if key not in cleaned]
+    ignored = [key for key in data if key not in cleaned]
     config = data.get("config")
-    if isinstance(config, Mapping):
+    if isinstance(config, Mapping):  # a missing or malformed `config` is left for the parser to judge
         config = respelled(config, config_keys)
         ledger = _ledger_with_forks(config)
         cleaned["config"] = {key: value for key, value in config.items() if not _FOREIGN_SETTINGS.fullmatch(key)}
-        if len(cleaned["config"]) < len(config):  # another client's file: keep only known keys and typos
+        # One foreign setting marks the file as another client's, which may have more settings than the pattern knows.
+        # Only then are unknown keys dropped; in any other file they stay, for the parser to report.
+        if len(cleaned["config"]) < len(config):
             # A likely misspelling of a known key stays, so that the parser reports it instead of ignoring it.
             known = [key for key in cleaned["config"] if key in config_keys or did_you_mean(key, config_keys)]
             cleaned["config"] = {key: config[key] for key in known}
-        # The fork settings have moved into the ledger's section, so they are not reported as ignored.
+        # `ledger` is {} unless the fork settings have moved into it. If they have, they are not reported as ignored.
         used = {**cleaned["config"], **ledger.get("fork", {})}
-        unused = [f"config.{key}" for key in config if key not in used] + unused
+        ignored = [f"config.{key}" for key in config if key not in used] + ignored
         if ledger:
             cleaned["config"]["ledger"] = ledger
-    return cleaned, tuple(unused)
+    return cleaned, tuple(ignored)
 
 
 def _ledger_with_forks(config: Mapping[str, Any]) -> dict[str, Any]:

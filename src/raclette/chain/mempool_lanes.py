@@ -16,13 +16,18 @@ SHORT_ID_BYTES = 8
 
 
 class Lanes:
-    """All lanes. A lane holds one sender's transactions by nonce; a transaction without a nonce has its own."""
+    """All lanes. A lane holds one sender's transactions by nonce; a transaction without a nonce has its own.
+
+    Such a *loose* transaction is filed under nonce 0. Between calls, `lane.nonces` is the sorted keys of
+    `lane.entries`, none is below `lane.next`, and `pending` is the sum of `lane.end - lane.next`. A lane whose next
+    nonce is missing has no head, and `end == next`. A lane that becomes empty is discarded and must not be reused.
+    """
 
     def __init__(self, *, takes_turns: bool = False) -> None:
         """Create empty lanes. With `takes_turns` (free gas), senders rank in rotation instead of by fee."""
         # By short id, in order of arrival.
         self.entries: dict[bytes, Entry] = {}
-        # The lanes by `lane_key`. None of them is empty.
+        # The lanes by `lane_key`. `ranking` shares this dict, so it must not be replaced.
         self.by_key: dict[bytes, Lane] = {}
         # The entry that holds each conflict key.
         self.claims: dict[bytes, Entry] = {}
@@ -32,12 +37,14 @@ class Lanes:
         # The total size of all raw transactions, and the number of pending ones.
         self.bytes = 0
         self.pending = 0
-        self._arrivals = 0
+        self._arrivals = 0  # counts insertions, to number the entries in order of arrival
 
     def insert(self, transaction: Transaction, standing: Standing, now_ns: int, fee: int) -> None:
-        """Add a transaction whose nonce and conflict keys are free. `fee` is its price in the next block.
+        """Add a transaction. The caller ensures that its short id, nonce and conflict keys are free.
 
-        `standing` is the ledger's report of the sender's next nonce and the transaction's cost.
+        `fee` is its price in the next block, which ranks it. `standing` is the ledger's report of its cost to the
+        sender and of the sender's next nonce. Only a new lane takes that nonce; for others, call `set_next_nonce`
+        first.
         """
         key, nonce, size = lane_key(transaction), transaction.nonce or 0, len(transaction.raw)
         ranking, cost = self.ranking, standing.cost
@@ -57,6 +64,7 @@ class Lanes:
             totals[1] += size
         for claim in transaction.conflicts:
             self.claims[claim] = entry
+        # A new tail can make only itself pending. A lower nonce may close a gap, and make later ones pending too.
         if not lane.nonces or nonce > lane.nonces[-1]:
             lane.nonces.append(nonce)
             if nonce == lane.end:
@@ -81,12 +89,13 @@ class Lanes:
             self.pending -= lane.end - nonce
             lane.end = nonce
         self._forget(entry, nonce)
+        # Re-rank from the entries above the removed one. This does nothing for an empty lane.
         self.ranking.rank_tail(lane, nonce + 1)
         if not lane.nonces:
             del self.by_key[lane.key]
 
     def set_next_nonce(self, lane: Lane, next_nonce: int) -> None:
-        """Set the lane's next nonce, drop lower nonces and recompute the pending range."""
+        """Set the next nonce (a reorganisation may lower it), remove lower nonces and recompute the pending range."""
         used_count = bisect_left(lane.nonces, next_nonce)
         self.pending -= lane.end - lane.next
         for nonce in lane.nonces[:used_count]:
@@ -109,7 +118,10 @@ class Lanes:
             self.ranking.rank_head(head)
 
     def drop(self, lane: Lane) -> None:
-        """Remove a sender's whole lane. `set_next_nonce` could do that too, but takes twice as long."""
+        """Remove a sender's whole lane. `set_next_nonce` could do that too, but takes twice as long.
+
+        Not for the lane of a loose transaction, since `loose` is not updated.
+        """
         del self.by_key[lane.key]
         self.pending -= lane.end - lane.next
         self.bytes -= lane.bytes

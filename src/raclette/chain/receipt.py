@@ -1,4 +1,8 @@
-"""Transaction receipts (EIP-658, typed as in EIP-2718), logs and bloom filters."""
+"""Transaction receipts (EIP-658, typed as in EIP-2718), logs and bloom filters.
+
+A receipt records a transaction's outcome and the events (*logs*) that it emitted. A bloom filter of 2,048 bits sums up
+the logs' addresses and topics (its *entries*), so that a search can skip blocks without reading their receipts.
+"""
 
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
@@ -81,19 +85,19 @@ def bloom_of(logs: Iterable[Log]) -> bytes:
 
 
 def may_have(bloom: bytes, entry: bytes) -> bool:
-    """Return whether the bloom filter may contain this address or topic."""
+    """Return whether the bloom filter may contain this address or topic. Only False is certain."""
     bits = _bloom_bits(entry)
     return int.from_bytes(bloom) & bits == bits
 
 
 # The RLP of the bloom filter and the log list of a receipt without logs.
-_NO_LOGS = rlp.encode_bytes(ZERO_BLOOM) + b"\xc0"
+_NO_LOGS = rlp.encode_bytes(ZERO_BLOOM) + b"\xc0"  # 0xc0 is the empty list
 # Size of the cache of encoded receipts without logs: those of plain transfers are the same in every block.
 ENCODINGS_CACHED = 4_096
 
 
 def _encode_receipt(succeeded: bool, cumulative_gas: int, kind: int, logs: bytes = _NO_LOGS) -> bytes:
-    """Encode a receipt; `logs` is the encoded bloom filter and log list."""
+    """Encode a receipt. `kind` is `Receipt.type`, not a `Move` kind; `logs` is the RLP of bloom and log list."""
     # 0x01 and 0x80 are the RLP of the statuses 1 and 0.
     body = rlp.wrap_list((b"\x01" if succeeded else b"\x80", rlp.encode_bytes(int_to_bytes(cumulative_gas)), logs))
     return bytes((kind,)) + body if kind else body
@@ -124,8 +128,12 @@ class Receipt(NamedTuple):
 
     @classmethod
     def decode(cls, data: bytes) -> "Receipt":
-        """Decode the consensus encoding. Raises DecodeError."""
-        # EIP-2718: a first byte below 0x80 is the transaction's type. A legacy receipt has no such byte.
+        """Decode the consensus encoding. Raises DecodeError.
+
+        The bloom filter is neither checked nor kept: `encode` derives it from the logs again.
+        """
+        # EIP-2718: a first byte below 0x80 is the transaction's type. A legacy receipt has no such byte. Empty data and
+        # an explicit type 0 are read as legacy, and rejected because they are no RLP list.
         kind = data[0] if data and data[0] < 0x80 else 0
         items = rlp.decode_list(data[1:] if kind else data, 4)  # status, cumulative gas, bloom, logs
         status = as_bytes(items[0])

@@ -6,6 +6,9 @@ Committees change in two ways. Stake draws one for each block (`Draw`, as in `se
 one for each *day*, a committee's period of office (`Rotation`, as in `hybrid`). A *seat* is one unit of voting weight.
 A *fruit* is a small proof of work that a mined block includes. An *enrolled* node is in the validator registry
 (*roll*), which links it to the account whose stake it votes with.
+
+A rotation involves two chains, numbered separately: `mined` and `due` refer to the mined chain, and `blocks` to the
+chain of transactions that the committees order. Days have a third numbering.
 """
 
 from collections import Counter
@@ -24,6 +27,7 @@ class History(Protocol):
     """The part of `node.view.NodeView` from which the reports are made.
 
     Blocks below the number `first` are pruned, except block 0. `consensus` returns the engine's status.
+    `canonical` (the head's chain by number) and `state` (after a block) return None for what the node lacks.
     """
 
     ledger: Ledger
@@ -59,7 +63,7 @@ class ElectedDay(NamedTuple):
     """A committee that mining elected, and the day for which it holds office."""
 
     number: int
-    # The node id of each seat's holder.
+    # The node id of each seat's holder; a node with several seats appears several times.
     owners: Sequence[bytes]
     # The number of seats whose signatures prove a block.
     needed: int
@@ -81,6 +85,7 @@ class ElectedDay(NamedTuple):
         """Return the numbers of the mined blocks that gave this node a seat; none if fruits or genesis did."""
         if self.by_fruits or not self.mined:
             return []
+        # Here each mined block gave exactly one seat, so the lengths are equal.
         return [number for number, owner in zip(self.mined, self.owners, strict=True) if owner == node_id]
 
 

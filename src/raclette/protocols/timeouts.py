@@ -8,6 +8,12 @@ failing, the timeout eventually grows even without evidence of a slow network.
 The *cap* is the configured maximum of the timeout. The *ceiling* is the maximum in force: it starts at the cap and
 rises on a slow network. A leader *loses* a turn that fails although the leader is alive, which is evidence of delay.
 Leaders are replica numbers, and count towards f+1 with their voting weight.
+
+`Patience` runs no timer. The protocol reads `ms` when it starts one, and reports back:
+
+- A failed turn: `lengthen` doubles the timeout. A protocol may first require `confirms_delay` (the kit does).
+- A lost turn: `on_lost` may raise the ceiling. Call it before `lengthen`, which can move `since` past that turn.
+- Progress: `on_turn` for each measured turn, then `on_final`, which judges them as *fast* or *slow* (`USED_MAX`).
 """
 
 from raclette.protocols.committee import Committee
@@ -37,15 +43,15 @@ class Patience:
 
     def __init__(self, committee: Committee, base_ms: int, cap_ms: int) -> None:
         self.doublings = 0
-        # First turn that uses the current timeout.
+        # `on_lost` ignores turns before this one, which had a shorter timeout. PBFT also advances it on progress.
         self.since = 0
-        # The cap, or what it was raised to.
+        # Neither `ms` nor the cap ever exceeds the ceiling.
         self.ceiling_ms = self._cap_ms = cap_ms
         self._base_ms = base_ms
         self._committee = committee
-        # Leaders that have lost a turn whose timeout was at the ceiling.
+        # Evidence for a higher ceiling (`on_lost`): leaders that have lost a turn whose timeout was at the ceiling.
         self._lost_at_ceiling: set[int] = set()
-        # Leaders that are alive and have lost any turn since blocks were last final with time to spare.
+        # Evidence for a longer timeout (`confirms_delay`): leaders that have lost any turn since the last fast block.
         self._late_leaders: set[int] = set()
         # Turns that failed at the ceiling since the last final block.
         self._failures_at_ceiling = 0
@@ -92,14 +98,18 @@ class Patience:
     def _raise_ceiling(self) -> None:
         self._lost_at_ceiling.clear()
         self._failures_at_ceiling = 0
+        # The `max` keeps a cap above LONGEST_MS from being lowered.
         self.ceiling_ms = max(self.ceiling_ms, min(2 * self.ceiling_ms, LONGEST_MS))
 
     def on_turn(self, took: int, allowed: int) -> None:
-        """Record that a leader used `took` of the `allowed` time (any unit)."""
+        """Record that a leader used `took` of the positive `allowed` time (any unit)."""
         self._used_percent = max(self._used_percent, 100 * took // allowed)
 
     def on_final(self) -> None:
-        """Undo one doubling if recent turns were short enough; restore the configured cap once back below it."""
+        """Undo one doubling if recent turns were short enough; restore the configured cap once back below it.
+
+        Without an `on_turn` since the last call the block counts as fast, so report an expired timer as fully used.
+        """
         self._slow_blocks = self._slow_blocks + 1 if self._used_percent > USED_MAX else 0
         self._used_percent = self._failures_at_ceiling = 0
         if not self._slow_blocks:

@@ -1,10 +1,11 @@
 """Verification of Merkle proofs of inclusion and absence.
 
 Source: EIP-1186 (eth_getProof). Proofs are untrusted: sizes are bounded, every node must match the hash in its parent,
-and unused nodes are rejected.
+and unused nodes are rejected. Absence is proven by a path that ends at an empty slot or departs from the key.
 
 A proof lists the encoded nodes of a Merkle-Patricia trie from the root towards the key. A *ref* stands for a node in
-its parent: 0xa0 and the node's hash, or, for a short node, its RLP list itself (first byte 0xc0 or more).
+its parent: 0xa0 and the node's hash, or, for a short node, its RLP list itself (first byte 0xc0 or more). Such an
+embedded node has no entry of its own in the proof.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -27,7 +28,10 @@ class InvalidProof(PeerFault):
 def verify_proof(
     root: bytes, key: bytes, proof: Sequence[bytes], node_bytes_max: int = PROOF_NODE_BYTES_MAX
 ) -> bytes | None:
-    """Return the value of `key` (hashed, for a secure trie), or None if proven absent. Raises InvalidProof."""
+    """Return the value of `key`, or None if it is proven absent. Raises InvalidProof.
+
+    `root` must be trusted. For a trie that hashes its keys, such as the state, the caller passes the hashed key.
+    """
     if len(proof) > PROOF_NODES_MAX or any(len(part) > node_bytes_max for part in proof):
         raise InvalidProof("proof-too-large", f"{len(proof)} nodes")
     if not proof:
@@ -52,7 +56,10 @@ def verify_proof(
 
 
 def value_among(root: bytes, key: bytes, nodes: Mapping[bytes, bytes]) -> bytes | None:
-    """Return what `verify_proof` does, from nodes that the caller has indexed by their hashes. Raises InvalidProof."""
+    """Return what `verify_proof` does, from nodes that the caller has indexed by their hashes. Raises InvalidProof.
+
+    The caller must compute those hashes itself and bound the sizes: neither is checked here. Spare nodes are allowed.
+    """
 
     def node_of(node_hash: bytes) -> bytes:
         if node_hash not in nodes:
@@ -78,10 +85,12 @@ def _follow(root: bytes, path: bytes, node_of: Callable[[bytes], bytes]) -> byte
             depth += len(node.path)
             ref = node.child_ref
             continue
+        # The node is a branch. The index is in range, since `path` ends with the terminator 16: no extension contains
+        # that, and a branch ends the walk at it. Every step consumes a nibble or more, so the loop ends too.
         slot = path[depth]
         depth += 1
-        # The node is a branch. A path ends with the terminator 16, whose slot holds the branch's own value. That is the
-        # only child that decoding puts into `children`; the others are reached through `refs`.
+        # Slot 16 holds the branch's own value, the only child that decoding puts into `children`. Without a value, its
+        # ref is empty. The other children are reached through `refs`.
         child = node.children[slot]
         if isinstance(child, Leaf):  # the branch's own value
             return child.value

@@ -8,6 +8,10 @@ crash, and no effect of the failed event has been carried out. So the node treat
 suspected peer for a while (`engine_blame`). The message's block is not relayed, and a stored block that raised an error
 is not replayed. Store errors and broken invariants end the node, since a restart would not help. So does an error in a
 local event, such as a timer, unless the engine was working on a peer's buffered message.
+
+After an error in `CAUSED_BY_INPUT`, the order is: `can_recover` and `can_take_over` (restart at all?),
+`is_reproducible` (whom to blame?), `take_over`, `report`. The *sender* delivered the failed event. The *suspect* is a
+guess from the traceback, for when an earlier message may have done the harm.
 """
 
 from collections.abc import Callable
@@ -53,7 +57,11 @@ def can_recover(event: Event, error: Exception, own_id: bytes) -> bool:
 
 
 def is_reproducible(event: Event, make_engine: Callable[[], Engine]) -> bool:
-    """Return whether the event raises an error in a fresh engine too. That engine and its effects are discarded."""
+    """Return whether the event raises an error in a fresh engine too. That engine and its effects are discarded.
+
+    If so, the event itself is to blame, and otherwise perhaps an earlier one. `make_engine` restores an engine from the
+    records. The trial is safe because nothing that it signs is stored or sent. An error at `Started` counts too.
+    """
     engine = make_engine()
     try:
         engine.handle(Started(event.now))
@@ -86,4 +94,6 @@ def report(
 
 def take_over(engine: Engine, fresh: Engine) -> None:
     """Give `engine` the state of a `fresh` one in place, since the node's components and threads hold references."""
+    # Share the dict rather than copy it: the new engine's parts may hold `fresh` or its bound methods, and must see the
+    # same state. Both engines must be of the same class.
     engine.__dict__ = fresh.__dict__

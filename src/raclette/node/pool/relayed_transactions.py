@@ -6,7 +6,8 @@ A peer's state may be a block older or newer than ours, so the caller (`transact
 - A *rival* is refused although it is valid on one of them, as when it conflicts with a pooled one. It counts a tenth.
 - A *useful* transaction is new, and was gossiped on. It cancels an impossible one.
 
-A periodic *sweep* resets the counts. Until then, a penalty is refunded if later blocks make the transactions valid.
+The caller runs the timer, and applies the penalties and refunds. It calls `count` for a message, `cleared` when new
+blocks may have made refused transactions valid, and `sweep` every 10 s, after which no earlier penalty is refunded.
 """
 
 from collections.abc import Callable, Iterable
@@ -32,11 +33,13 @@ SAMPLE_SIZE = 8
 class _Tally:
     """One peer's counts since the last sweep."""
 
-    # Refused minus useful transactions, in units of one rival. Never negative, and reset by each penalty.
+    # The weighted balance, in rivals (WORTHLESS_MAX is in impossible transactions). Each penalty resets it. It is never
+    # negative, so a peer cannot save up useful transactions for a later flood.
     worthless: int = 0
-    # The time (ns) of the last penalty, and the number of penalties that can still be refunded.
+    # The time (ns) of the last penalty, and the number of penalties. The time is None exactly while that number is 0.
     blamed_at: int | None = None
     faults: int = 0
+    # Impossible transactions by hash; see SAMPLE_SIZE. A penalty does not reset it.
     sample: dict[bytes, Transaction] = field(default_factory=dict)
 
 
@@ -51,19 +54,20 @@ class RelayedTransactions:
 
     def count(self, now: int, peer: bytes, useful: int, rivals: int, impossible: Iterable[Transaction]) -> bool:
         """Count the transactions of one message; return whether to penalise the peer."""
-        refused = {transaction.hash: transaction for transaction in impossible}
-        worthless = rivals + RIVALS_PER_IMPOSSIBLE * (len(refused) - useful)
+        impossible_by_hash = {transaction.hash: transaction for transaction in impossible}
+        worthless = rivals + RIVALS_PER_IMPOSSIBLE * (len(impossible_by_hash) - useful)
         tally = self._tallies.get(peer)
         if tally is None:
             if worthless <= 0:
                 return False
             tally = self._tallies[peer] = _Tally()
         tally.worthless = max(0, tally.worthless + worthless)
-        if refused:
-            lowest = sorted(tally.sample | refused)[:SAMPLE_SIZE]
-            tally.sample = {tx_hash: tally.sample.get(tx_hash) or refused[tx_hash] for tx_hash in lowest}
+        if impossible_by_hash:
+            lowest = sorted(tally.sample | impossible_by_hash)[:SAMPLE_SIZE]
+            tally.sample = {tx_hash: tally.sample.get(tx_hash) or impossible_by_hash[tx_hash] for tx_hash in lowest}
         if tally.worthless <= WORTHLESS_MAX * RIVALS_PER_IMPOSSIBLE:
             return False
+        # The balance is kept, so the first message after the interval can still bring the penalty.
         if tally.blamed_at is not None and now - tally.blamed_at < PENALTY_INTERVAL:
             return False
         tally.worthless, tally.blamed_at = 0, now
@@ -74,6 +78,7 @@ class RelayedTransactions:
         """Forget each penalised peer most of whose sample has become valid; return (peer, penalties to refund)."""
         refunds = []
         for peer, tally in self._tallies.items():
+            # An empty sample has no majority, so penalties for rivals alone are not refunded.
             if tally.faults and 2 * sum(map(is_possible, tally.sample.values())) > len(tally.sample):
                 refunds.append((peer, tally.faults))
         for peer, _ in refunds:

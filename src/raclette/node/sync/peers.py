@@ -4,13 +4,16 @@ A node that is behind downloads blocks from peers that may be slow, or lie about
 peer's behaviour to its `SyncPeer`, and reads the fields to choose whom to ask, when, and for how much.
 
 A peer's status message *claims* a head. The *main download* follows the headers of one peer whose claim is better than
-our head; other requests fetch bodies or single blocks. A peer can lose standing in five separate ways:
+our head; other requests fetch bodies or single blocks. An answer is *barren* if it brings no header to queue and no
+missing certificate. A main download is *unfulfilled* if it ends on a barren answer while the claim is still better than
+our head. A peer can lose standing in five ways, several at once:
 
 - Backed off (`backoff_end`): after a timeout or a bad answer, it gets no new work for a while.
-- Postponed (`main_download_from`): after a fruitless main download, it gets no new one for a while.
+- Postponed (`main_download_from`): after barren answers or an unfulfilled download, it gets no main one for a while.
 - Slow (`slow_until`): after a request has waited long, other peers are preferred.
-- Doubted (`doubted`): its claim is set aside for a while, as if it had sent no status.
-- Refuted (`is_refuted`): it may still be asked, but its claim is not believed until it sends new headers.
+- Doubted (`doubted`): one claim is hidden, so that it starts no download. Time or a different claim ends this.
+- Refuted (`is_refuted`): its claims still start downloads, but sync's `is_unrefuted` warns the node against them.
+  Only new headers end this, since waiting or changing its claim costs a liar nothing.
 
 Times are in nanoseconds on the clock of `now`; a time of 0 means no wait.
 """
@@ -73,17 +76,17 @@ class SyncPeer:
         self.final = 0
         # The peer has pruned the blocks below this number.
         self.first = 0
-        # The claim of its last status, kept even while doubted, to recognise a repetition; and the number of main
-        # downloads that have ended short of it.
+        # The claim of its last status, kept even while doubted or forgotten, to recognise a repetition; and the number
+        # of unfulfilled downloads since that claim last changed.
         self.last_claim: Claim | None = None
         self.unfulfilled_downloads = 0
-        # No main download uses this peer before `main_download_from`. A changed claim shortens that wait, but only
-        # to `paused_until`, the part that `pause` has imposed.
+        # No main download starts with this peer before `main_download_from`, which is never below `paused_until`. A
+        # changed claim cancels the part above, but not the pause, or a liar could escape it with a new status.
         self.main_download_from = self.paused_until = 0
-        # A suspended claim, and when it counts again.
+        # The doubted claim, and when it counts again. The time has no meaning while `doubted` is None.
         self.doubted: Claim | None = None
         self.doubted_until = 0
-        # Whether the peer has failed to show what it claimed. Only new headers clear this; a changed claim does not.
+        # Set by an unfulfilled download or an invalid answer. While it is set, `delivering_towards` is 0.
         self.is_refuted = False
         # The height that it claimed at its last answer, if that had at least HEADERS_MIN new headers; otherwise 0.
         self.delivering_towards = 0
@@ -104,7 +107,11 @@ class SyncPeer:
 
     @property
     def delivering(self) -> int:
-        """The claimed height towards which the peer is showing headers; 0 once it is refuted or silent."""
+        """The height that the peer's recent headers make credible; 0 if it sent too few, or is refuted or silent.
+
+        Sync takes it as evidence of how far behind we are. The `min` makes a raised claim count only after further
+        headers, but a lowered, doubted or forgotten one at once.
+        """
         return min(self.delivering_towards, self.height) if self.failures <= FAILURES_BEFORE_SILENT else 0
 
     def note_new_headers(self, count: int) -> None:
@@ -113,7 +120,7 @@ class SyncPeer:
         self.delivering_towards = self.height if count >= HEADERS_MIN else 0
 
     def refute(self) -> None:
-        """Note an answer that lacks what the peer has claimed."""
+        """Stop believing the peer's claims until it sends new headers."""
         self.is_refuted, self.delivering_towards = True, 0
 
     def is_busy(self, limits: SyncLimits) -> bool:
@@ -141,7 +148,7 @@ class SyncPeer:
         self.set_claim(*claim)
 
     def set_claim(self, head_hash: bytes, height: int, weight: int, final: int) -> None:
-        """Make this the peer's effective claim, and discard any suspended one."""
+        """Make this the peer's effective claim, and discard any doubted one."""
         self.head_hash, self.height, self.weight, self.final = head_hash, height, weight, final
         self.doubted = None
 
@@ -150,14 +157,14 @@ class SyncPeer:
         self.set_claim(head_hash=b"", height=0, weight=0, final=0)
 
     def doubt_claim(self, now: int, limits: SyncLimits) -> None:
-        """Suspend an unfulfilled claim. It returns after a while, since a stalled chain sends no next status."""
-        if self.head_hash:
+        """Hide a claim that led nowhere. It returns by itself, since a stalled chain yields no different claim."""
+        if self.head_hash:  # a second call must not replace the doubted claim with the empty one
             claim = self.head_hash, self.height, self.weight, self.final
             self.forget_claim()
             self.doubted, self.doubted_until = claim, now + limits.backoff_max
 
     def restore_doubted_claim(self, now: int) -> None:
-        """Restore a suspended claim when its time is over."""
+        """Restore a doubted claim when its time is over. Sync sets the timer for that."""
         if self.doubted is not None and self.doubted_until <= now:
             self.set_claim(*self.doubted)
 
@@ -167,7 +174,11 @@ class SyncPeer:
         self.failures += 1
 
     def pause(self, now: int, answers: int, limits: SyncLimits) -> None:
-        """Postpone the next main download by `backoff_first` for each of `answers` fruitless answers."""
+        """Postpone the next main download by `backoff_first` for each of `answers` barren answers.
+
+        This never shortens an earlier pause, but it does replace a longer wait from `note_unfulfilled_claim`. Where
+        both apply, call this first.
+        """
         self.main_download_from = self.paused_until = max(self.paused_until, now + answers * limits.backoff_first)
 
     def note_unfulfilled_claim(self, now: int, limits: SyncLimits) -> None:
@@ -190,7 +201,11 @@ class SyncPeer:
             self.patience = 1
 
     def back_off_briefly(self, now: int, limits: SyncLimits) -> None:
-        """Back off after the consensus protocol has declined a block of this peer, whatever useful answers follow."""
+        """Back off without counting a failure; a useful answer does not end this wait.
+
+        It follows an answer that was not invalid but is of no use yet, such as a block that the consensus protocol has
+        declined ("untaken"). `untaken_rest` is the wait, which keeps sync from asking for the same again at once.
+        """
         self.held_until = now + limits.untaken_rest
         self.backoff_end = max(self.backoff_end, self.held_until)
 

@@ -3,6 +3,9 @@
 A *locator* lists block hashes of the client's chain, newest first, so that the server can find their last common block.
 *Canonical* blocks are those on the branch of our head; others are on a *side branch*. Each header is sent with its
 *certificate*, the proof of its finality, which may be empty.
+
+For example, the target is 9' on a side branch that leaves our chain after block 7, and the last common block is 5. The
+answer is 6, 7, 8', 9'. Limits cut it at the end, and the client asks again for the rest.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -35,7 +38,11 @@ ITEM_OVERHEAD = 48
 
 
 def make_locator(chain: ChainView, *first: bytes) -> tuple[bytes, ...]:
-    """Return the hashes `first`, then canonical ones from the head down: ten in a row, doubling steps, and genesis."""
+    """Return the hashes `first`, then canonical ones from the head down: ten in a row, doubling steps, and genesis.
+
+    This is the client's side. `first` are blocks to continue from in preference to the head; they count among the ten.
+    Genesis always ends the list, so that two nodes of one chain have a block in common.
+    """
     hashes = list(first)
     number, step = chain.head.number, 1
     while number > 0 and len(hashes) < LOCATOR_MAX - 1:
@@ -55,7 +62,7 @@ def serve_headers(chain: ChainView, ask: GetHeaders, read: ReadHeaders | None = 
     `first` is our lowest block that is not pruned. `read` replaces the reader of canonical headers: with
     `Chain.encoded_headers` they stay encoded, which saves most of the time, but the answer can then only be sent.
     """
-    target = chain.header(ask.target) if ask.target else chain.head
+    target = chain.header(ask.target) if ask.target else chain.head  # an empty target means our head
     if target is None:
         return Headers(ask.request, ())
     client_hashes = set(ask.locator[:LOCATOR_MAX])
@@ -65,7 +72,8 @@ def serve_headers(chain: ChainView, ask: GetHeaders, read: ReadHeaders | None = 
     anchor = side[-1].parent_hash if side else target.hash
     start, last = 0, -1  # an empty range
     if anchor not in client_hashes:
-        # Send the canonical blocks after the last common one (`fork`), up to the anchor.
+        # Send the canonical blocks after the last common one (number `fork`), up to the anchor (header `base`). The
+        # anchor is unknown or not canonical only if `_side_branch` gave up, at a missing header or at its limit.
         base = chain.header(anchor)
         fork = None if base is None or not _is_canonical(chain, base) else _fork_number(chain, ask.locator, base.number)
         if base is None or fork is None or fork + 1 < first:
@@ -78,7 +86,7 @@ def serve_headers(chain: ChainView, ask: GetHeaders, read: ReadHeaders | None = 
     bytes_left = ANSWER_BYTES_MAX
     for header, certificate in islice(joined(canonical, side_items), count):
         bytes_left -= len(header.encoded) + len(certificate) + ITEM_OVERHEAD
-        if bytes_left < 0 and items:
+        if bytes_left < 0 and items:  # the first is sent whatever its size, or the client could never get past it
             break
         items.append((header, certificate))  # type: ignore[arg-type]  # an EncodedHeader suffices for sending
     return Headers(ask.request, tuple(items))
@@ -116,6 +124,7 @@ def _fork_number(chain: ChainView, locator: tuple[bytes, ...], max_number: int) 
     for block_hash in locator[:LOCATOR_MAX]:
         header = chain.header(block_hash)
         if header is not None and _is_canonical(chain, header):
+            # A client with a canonical block above `max_number` has its ancestors too, so it needs none of them.
             return min(header.number, max_number)
     return None
 
@@ -128,7 +137,7 @@ def serve_bodies(chain: ChainView, ask: GetBodies) -> Bodies:
 
 
 def encoded_bodies(read: Callable[[bytes], bytes | None], ask: GetBodies) -> list[tuple[bytes, bytes]]:
-    """Answer `ask` with encoded bodies, by block hash: `read` returns one, or None for an unknown block."""
+    """Like `serve_bodies`, but return undecoded (hash, body) pairs. `read` gives a body, or None if unknown."""
     bodies = ((block_hash, read(block_hash)) for block_hash in ask.hashes[:BODIES_PER_REQUEST_MAX])
     return list(_fitting((block_hash, body, len(body)) for block_hash, body in bodies if body is not None))
 

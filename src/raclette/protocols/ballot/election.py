@@ -3,6 +3,9 @@
 All functions are pure. A *candidate* is a block that stands for election, named by its hash. `register` has the voters
 and their weights, and `fault_bound` is the fraction of the weight that may be Byzantine. BAL-n are rules of
 spec/ballot.md.
+
+`quorum` is a fraction that must be strictly exceeded. From 1/2 on it is *decisive*: one set of votes cannot give it to
+two candidates. From 2/3 on an election is also *final*: its block is never reverted.
 """
 
 from collections.abc import Mapping
@@ -52,6 +55,7 @@ def tally(votes: Votes, register: Register, quorum: Fraction) -> Outcome | None:
     if not register.has_turnout(votes, quorum):  # by number of voters (BAL-22) or by stake (BAL-46)
         return None
     weights = support(votes, register)
+    # `weights` is not empty: even a quorum of 0 is exceeded only if a registered voter has voted.
     elected = min(weights, key=lambda block_hash: (-weights[block_hash], block_hash))  # BAL-23
     if is_decisive(quorum) and not quorum.is_exceeded(weights[elected], register.total):  # BAL-24
         return None
@@ -59,7 +63,10 @@ def tally(votes: Votes, register: Register, quorum: Fraction) -> Outcome | None:
 
 
 def is_split(votes: Votes, register: Register, quorum: Fraction) -> bool:
-    """Return whether more than the quorum of the weight has voted without electing a candidate (BAL-32)."""
+    """Return whether more than the quorum of the weight has voted without electing a candidate (BAL-32).
+
+    Unlike the turnout in `tally`, this always measures weight, even if the register counts turnout by voters.
+    """
     voted = sum(support(votes, register).values())
     return quorum.is_exceeded(voted, register.total) and tally(votes, register, quorum) is None
 
@@ -67,7 +74,9 @@ def is_split(votes: Votes, register: Register, quorum: Fraction) -> bool:
 def possibly_elected(votes: Votes, register: Register, quorum: Fraction, fault_bound: Fraction) -> list[bytes]:
     """Return, sorted, the candidates that missing and double votes could have elected at another node (BAL-33).
 
-    That node may have the votes that we lack, and Byzantine voters may have sent it other votes than they sent us.
+    That node may have the votes that we lack, and Byzantine voters may have sent it other votes than they sent us. Only
+    candidates with a vote here are considered, so call this for a split round. Less than 1 - quorum is missing then,
+    and no other candidate can have won as long as `fault_bound` is at most 2 * quorum - 1.
     """
     weights = support(votes, register)
     missing = register.total - sum(weights.values())

@@ -37,7 +37,10 @@ class HashSeal:
 
 
 def claimed_ms(header: Header) -> int:
-    """Return the creation time that the miner claims, in ms since 1970 (BAL-6); for genesis its timestamp."""
+    """Return the creation time that the miner claims, in ms since 1970 (BAL-6); for genesis its timestamp.
+
+    The rules compare this time; `timestamp` only repeats it in whole seconds. Genesis has no miner, and so no claim.
+    """
     if header.number == 0:
         return header.timestamp * MS_PER_S
     return int.from_bytes(header.extra_data[TAG_BYTES:EXTRA_BYTES], "big")
@@ -49,7 +52,7 @@ def extra_data(node_id: bytes, claimed: int) -> bytes:
 
 
 class CandidateRules:
-    """The header rules of one chain."""
+    """The header rules of one chain. `seal` checks the work: a `HashSeal`, or a simulation's stand-in."""
 
     __slots__ = ("_allows_doubling", "_difficulty", "_future_limit_ms", "_seal")
 
@@ -60,14 +63,21 @@ class CandidateRules:
         self._seal = seal
 
     def _is_allowed(self, difficulty: int) -> bool:
-        """Return whether `difficulty` is the base (BAL-4), in voting version 2 times any power of two (BAL-53)."""
+        """Return whether `difficulty` is the base (BAL-4), in voting version 2 times any power of two (BAL-53).
+
+        In version 2 voters prefer the hardest candidate, so miners outbid each other by doubling. Zero never passes,
+        which makes `target_of` safe afterwards.
+        """
         factor, remainder = divmod(difficulty, self._difficulty)
         if not self._allows_doubling:
             return factor == 1 and not remainder
         return not remainder and factor.bit_count() == 1 and difficulty <= DIFFICULTY_MAX
 
     def check(self, header: Header, parent: Header, now: int) -> None:
-        """Check a header at `now` (ns). Raises InvalidHeader, or NotYet if valid but too early."""
+        """Check a header at `now` (ns). Raises InvalidHeader, or NotYet if valid but too early.
+
+        `parent` must have been checked. The clock comes last, so that NotYet implies that all other rules hold.
+        """
         if header.parent_hash != parent.hash or header.number != parent.number + 1:  # BAL-4
             raise InvalidHeader("not-a-child", f"block {header.number} does not follow block {parent.number}")
         if header.mix_hash != ZERO_HASH or header.uncles_hash != EMPTY_UNCLES_HASH:  # BAL-4

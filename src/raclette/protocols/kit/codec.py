@@ -1,6 +1,8 @@
 """Encoding and signing of kit messages, for the wire and for disk: one kind byte, then the fields.
 
-Signatures cover both. Each kind has a maximum size, derived from its field types and checked before decoding.
+The kind byte is the class's position in the protocol's list of messages, from 1, so reordering that list changes the
+wire and disk formats. A signature covers the fields and the kind's name (`word.kind`), not that byte. Each kind has a
+maximum size, derived from its field types and checked before decoding.
 
 The *kit* is the set of base classes for writing a consensus protocol. Its messages are a `Word` (signed), a `Note`
 (unsigned) or a `Decided` (a final block with its certificate). A `Form` is the encoder, decoder and size limit of one
@@ -44,6 +46,7 @@ class Codec(Immutable):
         self.committee = committee
         # `forms.of(type)` gives the form of a field type, and `forms.fields(cls)` that of a message without its
         # signature. A form's `write` turns a value into RLP items, and its `read` does the reverse.
+        # `digest` is only stored for decoding, so the attributes that it reads need not be set yet.
         self.forms = Forms(committee, self.digest)
         # Encodes and decodes the certificates that the chain stores with final blocks.
         self.finality = Finality(self.forms.of(proof), proves)
@@ -51,7 +54,7 @@ class Codec(Immutable):
         # long for a message.
         self._record_forms = Forms(committee, self.digest, RECORD_ITEMS_MAX)
         self._name = name
-        # Message class -> kind byte, and kind byte -> reader.
+        # Message class -> kind byte, and kind byte -> reader. Readers come last: they need `forms` and `finality`.
         self._kind_bytes = {cls: number for number, cls in enumerate(messages, 1)}
         self._readers = {number: self._make_reader(cls) for cls, number in self._kind_bytes.items()}
 
@@ -70,7 +73,10 @@ class Codec(Immutable):
     # --- messages -------------------------------------------------------------------------------------------------
 
     def encode(self, message: Message) -> bytes:
-        """Encode a message without its block body. Raises Misuse for a message of another protocol."""
+        """Encode a message without its block body. Raises Misuse for a message of another protocol.
+
+        A tuple over its limit raises Misuse too. A word must have been signed by a member of the committee.
+        """
         number = self._kind_byte_of(message)
         if isinstance(message, Decided):
             return frame(number, [message.header.encoded, message.certificate])
@@ -87,11 +93,12 @@ class Codec(Immutable):
         return read(self._name, self._readers, payload)
 
     def encode_record(self, note: Note) -> bytes:
-        """Encode a note for disk, like a message but without the item limit. Raises Misuse."""
+        """Encode a note for disk, like a message but with RECORD_ITEMS_MAX as default tuple limit. Raises Misuse."""
         return frame(self._kind_byte_of(note), [self._record_forms.fields(type(note)).write(note)])
 
     def decode_record(self, record: bytes) -> Message:
         """Invert `encode_record`. Raises DecodeError."""
+        # Only notes get a reader, so any other kind is rejected. The `:=` only names the form, and filters nothing.
         readers = {
             number: (form.size_max, partial(_decode_note, form))
             for cls, number in self._kind_bytes.items()
@@ -100,7 +107,7 @@ class Codec(Immutable):
         return read(self._name, readers, record)
 
     def fits(self, message: Message) -> bool:
-        """Return whether peers would accept this message, i.e. no tuple exceeds its limit."""
+        """Return whether the message can be encoded: it belongs to this protocol, and no tuple exceeds its limit."""
         try:
             self.encode(message)
         except Misuse:  # the encoder of a tuple checks its length

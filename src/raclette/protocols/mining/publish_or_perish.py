@@ -41,16 +41,19 @@ class PublishOrPerish(mining.Rule):
     def is_in_time(self, block: Block) -> bool:
         """Return whether the block arrived above the head, or level with it and within tau of that height's first."""
         arrival = block.arrival
-        # `arrival` is None if this node has not received the block itself. `head_height` is the head's at that moment.
+        # `arrival` is None for a block known only from a reference, or still withheld. `head_height` is that of our
+        # head just before it arrived, and `delay_ms` the time since the first block of its height.
         if arrival is None or block.height < arrival.head_height:
             return False
         return block.height > arrival.head_height or arrival.delay_ms <= self.parameters.propagation_ms
 
     def weight(self, branch: Branch) -> int:
+        """Count the in-time blocks above the fork and their in-time uncles. A late block's uncles add nothing."""
         return sum(1 + sum(map(self.is_in_time, block.references)) for block in branch if self.is_in_time(block))
 
     def compare(self, ours: Branch, theirs: Branch) -> int:
         """Return above 0 to keep our branch and below 0 to switch: by length from a lead of k, else by weight."""
+        # Nodes can disagree on what was in time, but not on length, so a lead of k reunites them. 0 goes to `tie`.
         lead = len(ours) - len(theirs)
         return lead if abs(lead) >= self.parameters.k else self.weight(ours) - self.weight(theirs)
 
@@ -59,10 +62,14 @@ class PublishOrPerish(mining.Rule):
         return Fraction(1, tied)
 
     def may_reference(self, parent: Block, stale: Block) -> bool:
-        """Accept any competitor of the parent, however deep their fork is."""
+        """Accept any competitor of the parent, however deep their fork is.
+
+        This decides validity, on which all nodes must agree, so it cannot ask whether the uncle was in time.
+        """
         return True
 
     def references(self, parent: Block, candidates: Sequence[Block]) -> Sequence[Block]:
+        """Choose the uncles of our own next block: those valid candidates that reached us in time."""
         return [block for block in candidates if self.is_in_time(block)][: self.references_max]
 
     def summary(self, race: Race) -> Hashable:
@@ -72,6 +79,7 @@ class PublishOrPerish(mining.Rule):
         each withheld one (which has no arrival) and whether each was in time.
         """
         # Both branches list their blocks from the fork upwards, so index `top - 1` is at the honest tip's height.
+        # Without an honest block, the `max` selects all of the attacker's, where -1 would select only the last.
         top = len(race.honest)
         uncle_counts = tuple(
             len(block.references) for block in race.attacker[max(top - 1, 0) :] if block.arrival is None

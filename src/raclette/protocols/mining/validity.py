@@ -1,9 +1,14 @@
 """What all nodes derive from a rule and a chain's headers alone: difficulty, valid references and payments.
 
-A *rule* is a user's variant of Bitcoin's proof of work; `decisions` calls it and checks its results. A block may
-*reference* stale blocks (uncles) by carrying their *sealed forms* in its extra data. A sealed form is a header with a
-hash in place of its own references, and is what the *seal*, the proof of work, covers. `lookup` finds a header by hash.
-MIN-n are rules of spec/mining.md.
+A *rule* (`Rule`) is a user's variant of Bitcoin's proof of work; `decisions` calls it and checks its results. Two names
+from `nakamoto` use the word otherwise: `HeaderRules` is its header validator, and a `DifficultyRule` (`make_rule`, the
+validator's `_rule`) is a difficulty adjustment.
+
+A block may *reference* stale blocks (uncles) by carrying their headers in its extra data. So that headers do not nest,
+it carries their *sealed forms*: the header with a hash in place of its own references, or unchanged if it has none.
+Every block's proof of work (*seal*) is done on that form, so a reference can be checked by itself. "Sealed" names only
+the form, and does not say that the work has been checked. `lookup` finds a full header by hash.
+MIN-n are clauses of spec/mining.md.
 """
 
 from collections.abc import Sequence
@@ -35,8 +40,9 @@ class RuleDifficulty:
     def __init__(self, rule: Rule, genesis: Header) -> None:
         self._rule = rule
         self._standard = make_rule(common_parameters(rule), genesis)  # the difficulty adjustment of `nakamoto`
-        # MIN-2: how many ancestors the rule may read. Nodes have only `ANCESTORS_KEPT` of a new block's ancestors for
-        # certain, and must also compute the difficulty of a reference that is `reference_depth` below it.
+        # MIN-2: how many ancestors of `parent` the rule may read. For a new block at height h, every node has the
+        # headers down to h - ANCESTORS_KEPT. Its lowest reference is at h - reference_depth, and that one's difficulty
+        # is computed from its parent, one lower still: hence the `- 1`.
         self._lookback = min(LOOKBACK, ANCESTORS_KEPT - 1 - rule.reference_depth)
 
     def after(self, parent: Header, lookup: Lookup) -> int:
@@ -57,13 +63,18 @@ class _OnSealedForm:
 
 
 class RuleHeaders(HeaderRules):
-    """The header rules of `nakamoto`, with references."""
+    """The header validator of `nakamoto`, extended to references.
+
+    The inherited `check` calls `_check_link`, whose base version calls `_check_fields`. So the number of references is
+    bounded before their work is checked.
+    """
 
     __slots__ = ("_mining_rule", "_plain_seal")
 
     def __init__(self, rule: Rule, difficulty: RuleDifficulty, seal: SealCheck) -> None:
         super().__init__(rule.parameters, difficulty, _OnSealedForm(seal))
         self._mining_rule = rule
+        # For references, which are sealed forms already: `_OnSealedForm` would hash their hash of references again.
         self._plain_seal = seal
 
     def valid_references(self, parent: Header, sealed: Sequence[Header], lookup: Lookup) -> list[Header]:
@@ -87,16 +98,20 @@ class RuleHeaders(HeaderRules):
         if (parent := stale.parent) is not None:
             difficulty_ok = stale.work == self._rule.after(parent.header, lookup)
         else:
-            # Walk down to the chain's block at that height. `or stale` only ends the walk if the ancestors run out.
+            # Walk down to the chain's block at that height. `or stale` is never reached and only satisfies the type
+            # checker: `unreferenced` passes only heights above genesis and within `reference_depth` (at most 64), far
+            # inside the lookback, and a missing header makes `parent` raise.
             while tip.height > stale.height:
                 tip = tip.parent or stale
             difficulty_ok = tip.work <= 2 * stale.work and stale.work <= DIFFICULTY_MAX
         try:
+            # A sealed form's extra data may exceed the base class's limit; `references_in` checks its size.
             super()._check_fields(replace(stale.header, extra_data=b""))
         except InvalidHeader:
             # The base class requires a fixed `mix_hash`. The seal does not cover that field, so a miner could otherwise
             # vary it to turn one proof of work into many stale blocks.
             return False
+        # The difficulty comes first, since `target_of` divides by it and a peer may state 0.
         return difficulty_ok and self._plain_seal.holds(stale.header, target_of(stale.work))
 
     def _check_link(self, header: Header, parent: Header, lookup: Lookup) -> None:
@@ -104,7 +119,7 @@ class RuleHeaders(HeaderRules):
         super()._check_link(header, parent, lookup)
         sealed = references_in(header)
         valid = {stale.hash for stale in self.valid_references(parent, sealed, lookup)}
-        if len(valid) < len(sealed):
+        if len(valid) < len(sealed):  # `valid` is a set, so a repeated reference fails too
             raise InvalidHeader("reference", f"block {header.number} has {len(sealed)} references, {len(valid)} valid")
 
     def _check_fields(self, header: Header) -> None:

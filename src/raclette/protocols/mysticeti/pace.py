@@ -10,8 +10,9 @@ Before it proposes, the engine (`core`) asks `is_busy`, `next_round` and `allows
 - `quorum_round`: the highest round with vertices of a quorum. The *current round* is the next one.
 - `pending_vertices`: the vertices with unordered transactions.
 - `final`: our last block, made from committed vertices; `proven`: the last one that a quorum has signed (*sealed*).
-- `over(name, key, ms)`: whether `ms` have passed since the first call with this name and key. That call starts a timer
-  which wakes the engine. The timer is cancelled when the engine stops asking, so it matters which calls are reached.
+- `over(name, key, ms)`: whether the timer `name` has expired. The first call starts it, and its expiry wakes the
+  engine. A new `key` restarts it; a new `ms` does not. A pass of the engine that does not reach the call cancels the
+  timer and forgets its expiry, so the place of the call matters in `is_busy` and `allows`.
 
 MYS-n are rules of spec/mysticeti.md.
 """
@@ -46,6 +47,8 @@ class Pace:
         """Return whether a vertex is needed (MYS-16): work waits, or others lag behind our last block."""
         core = self._core
         # If no quorum seals our last block, the others may lack vertices that only our next vertex would lead them to.
+        # This is computed before the `or` below, so that the timer runs on while there is work. Its key restarts it
+        # with each newly sealed block.
         seals_overdue = core.proven.number < core.final.number and core.over(
             "seals", core.proven.number, core.parameters.patience_ms
         )
@@ -74,15 +77,17 @@ class Pace:
     def _is_executable(self, vertex: Vertex) -> bool:
         """Return whether any transaction of this vertex can execute on the last final block."""
         core = self._core
+        # `block` is optional only because a vertex is decoded without it. Every vertex in the graph has one.
         transactions = () if vertex.block is None else vertex.block.transactions
         # `build` leaves out what it cannot execute. If the first transaction succeeds, the rest need not be tried.
         drafts = (Draft(core.final.timestamp, transactions=some) for some in (transactions[:1], transactions[1:]))
         return any(draft.transactions and core.chain.build(core.final, draft).transactions for draft in drafts)
 
     def next_round(self, last_proposed: int) -> int:
-        """Return the current round, or an earlier one that needs our vertex as a vote or as leader (MYS-17).
+        """Return the current round, or an earlier one that needs our vertex to certify or to lead (MYS-17).
 
-        `last_proposed` is the round of our last vertex.
+        `last_proposed` is the round of our last vertex. The engine ensures that it is at most `quorum_round`, so the
+        result is above it. With 3, a first undecided round of 5 and a current round of 9, we propose in 7, 8 and 9.
         """
         core = self._core
         # `decided` is the last decided slot; its `rank` is its index among the round's leaders.
@@ -90,7 +95,8 @@ class Pace:
         parent_round = core.quorum_round
         is_round_decided = decided.rank + 1 >= len(core.leaders(decided.round))
         first_undecided_round = decided.round + 1 if is_round_decided else decided.round
-        # The earliest round that needs our vertex: to certify the first undecided slot, or because we lead it.
+        # Catching up starts at the first undecided slot's certifying round (r + 2), not at its voting round (r + 1); or
+        # at `parent_round`, if that is earlier and we lead it.
         needed = first_undecided_round + WAVE
         if core.me in core.leaders(parent_round):
             needed = min(needed, parent_round)
@@ -105,9 +111,10 @@ class Pace:
             return False
         if round <= parent_round or not self._awaits_vertices(parent_round):
             return True
+        # This timer starts only once the rate limit has passed, so the two waits add up.
         timed_out = core.over("leaders", parent_round, self._leader_timeout_ms(parent_round))
-        # MYS-19: even after the timeout, wait for a quorum without the future-dated vertex. The exception is a
-        # committee that tolerates no faulty replica.
+        # MYS-19: even after the timeout, wait for a quorum without the future-dated vertex, or for our clock to catch
+        # up. With f = 0, a quorum may need that very vertex, so the timeout ends the wait.
         tolerates_faults = core.committee.faults > 0
         return timed_out and not (tolerates_faults and self._is_misdated(parent_round))
 
@@ -115,7 +122,8 @@ class Pace:
         """Return whether another vertex keeps us within BURST vertices per `pace_ms`.
 
         After the clock is set back, `core.now` stands still, and only the timer ends the wait. Its key is the round,
-        since a time would then be the same for successive vertices.
+        which differs for each vertex. Entries of `proposal_times` can then be equal, so with one of them as the key, a
+        single expiry would let several vertices through.
         """
         core = self._core
         if len(self.proposal_times) < BURST:
@@ -127,6 +135,7 @@ class Pace:
         """Return whether the round lacks a leader, votes for the previous leaders (MYS-18), or a timely quorum."""
         core = self._core
         authors = core.graph.authors(parent_round)
+        # Round 0 has no vertices, so round 1 waits for none.
         return parent_round > 0 and (
             any(leader not in authors for leader in core.leaders(parent_round))
             or core.committer.awaits_votes(parent_round - 1)
@@ -136,8 +145,10 @@ class Pace:
     def _is_misdated(self, parent_round: int) -> bool:
         """Return whether we would have to refer to a round-1 vertex dated in the future (MYS-19).
 
-        In round 1 the leader's clock alone dates the block, and later blocks cannot be dated earlier.
+        A block's timestamp is the median of those of its leader vertex's parents, which faulty replicas cannot control.
+        A vertex of round 1 has no parents, so its own timestamp is used, and no later block may be dated earlier.
         """
+        # `eligible_parents` keeps a future-dated vertex only if there is no quorum without such vertices.
         return parent_round == 1 and any(map(self._is_future_dated, self.eligible_parents(parent_round)))
 
     def _leader_timeout_ms(self, parent_round: int) -> int:
@@ -165,7 +176,7 @@ class Pace:
         """
         core = self._core
         vertex = core.graph.vertices[ref.digest]
-        # `vertex.block` holds the vertex's transactions. If it is absent, assume that there are some.
+        # `block` is never None in the graph. An honest vertex of round 1 has no work (MYS-38), whatever its clock.
         has_work = vertex.due or vertex.block is None or bool(vertex.block.transactions)
         makes_block = has_work and ref.author in core.leaders(1)
         wall_clock_s = core.clock // SECOND

@@ -29,6 +29,7 @@ def latest_clock_reading(header: Header, lookup: Lookup) -> int:
     latest = 0
     for _ in range(MEDIAN_SPAN):
         parent = lookup(header.parent_hash) if header.number else None
+        # Without a parent (genesis, or one that `lookup` lacks) there is no median, so the timestamp counts.
         if parent is None or header.timestamp != median_time_past(parent, lookup) + 1:
             latest = max(latest, header.timestamp)
         if parent is None:
@@ -43,7 +44,11 @@ CHECKED_MAX = 4_096
 
 
 class HeaderRules:
-    """Header rules of one chain, independent of the node (see `rules_of`)."""
+    """Header rules of one chain, independent of the node (see `rules_of`).
+
+    `rule` is only the difficulty adjustment, and `seal` checks the proof of work. `mining.validity` overrides
+    `_check_link` and `_check_fields`. Their success is cached, so they must not depend on the clock or the node.
+    """
 
     __slots__ = ("_checked", "_future_limit_s", "_min_difficulty", "_rule", "_seal")
 
@@ -52,6 +57,7 @@ class HeaderRules:
         self._seal = seal
         self._min_difficulty = parameters.least_difficulty
         self._future_limit_s = parameters.future_limit_s
+        # The set of hashes that passed `_check_link`. Clearing it is safe: they are merely checked again.
         self._checked: dict[bytes, None] = {}
 
     def check(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
@@ -61,8 +67,9 @@ class HeaderRules:
             if len(self._checked) >= CHECKED_MAX:
                 self._checked.clear()
             self._checked[header.hash] = None
-        elif header.parent_hash != parent.hash:  # NAK-7
+        elif header.parent_hash != parent.hash:  # NAK-7: the cache vouches for the header, not for this `parent`
             raise InvalidHeader("not-a-child", f"block {header.number} does not follow block {parent.number}")
+        # Last, so that NotYet implies that all other rules hold; and never cached, since clocks differ and advance.
         self.check_time(header, parent, lookup, now)
 
     def _check_link(self, header: Header, parent: Header, lookup: Lookup) -> None:
@@ -99,7 +106,11 @@ class HeaderRules:
         return (header.timestamp - self._future_limit_s) * SECOND
 
     def check_orphan(self, header: Header) -> None:
-        """Check fields, minimum difficulty and proof of work without the parent. Raises InvalidHeader."""
+        """Check fields, minimum difficulty and proof of work without the parent. Raises InvalidHeader.
+
+        This only makes it cost work to get a block buffered. The difficulty is the header's own claim, so `check` must
+        follow once the parent is known.
+        """
         self._check_fields(header)
         if not self._min_difficulty <= header.difficulty <= DIFFICULTY_MAX:  # NAK-22
             raise InvalidHeader("difficulty", f"{header.difficulty} is out of range")

@@ -5,6 +5,9 @@ Each part only changes state; at the end of an event the engine takes all steps 
 A view's *base* is the block that its first new proposal extends. `CommitteeCore` adds `me` (this replica's number, or
 None without a vote), `start` (the height above which voting begins), `final` (the last final header) and `frame` (the
 hooks by which an engine that wraps this one marks and checks blocks). PBFT-n are rules of spec/pbft.md.
+
+A block is *accepted* when this replica takes its proposal (`tip`), *prepared* with a quorum of PREPAREs, and *final*
+with a quorum of COMMITs for it or a descendant. The *watermarks* `low` and `high` bound the heights in the log.
 """
 
 from raclette.chain.header import Header
@@ -42,28 +45,32 @@ class Core(CommitteeCore):
         self.view = 0
         # False during a view change: the replica has sent VIEW-CHANGE for `view`, and has not yet entered it.
         self.active = True
+        # The base and `new_view` describe the view entered last, so during a view change they lag behind `view`.
         self.base_height = self.start
         self.base_hash = setup.chain.genesis.hash
         # The NEW-VIEW of the view entered last; None for view 0 and for a view entered by a commit certificate.
         self.new_view: NewView | None = None
-        # Replica number -> its latest VIEW-CHANGE, our own included.
+        # Replica number -> its latest VIEW-CHANGE, our own included. Entering a view deletes those up to that view.
         self.view_changes: dict[int, ViewChange] = {}
 
-        # Last block of the unbroken chain accepted in this view; None while the view's base is missing.
+        # Last block of the unbroken chain accepted in this view; None during a view change or without the base.
         self.tip: Header | None = None
-        # height -> the one hash we may PREPARE there in this view.
+        # height -> the one hash we may PREPARE there in this view. Cleared on leaving or entering a view.
         self.voted: dict[int, bytes] = {}
         # The message log: height -> the votes and the proposal received for it.
         self.slots: dict[int, Slot] = {}
         # Heights whose votes must be checked for a quorum before this event ends.
         self.touched: set[int] = set()
-        # Our prepared certificate of highest (view, height), which a VIEW-CHANGE shows (PBFT-21).
+        # Our prepared certificate of highest (view, height), which a VIEW-CHANGE shows (PBFT-21); None before the
+        # first. It outlives views and `raise_low`. One is enough, since it covers the block's ancestors too.
         self.prepared: Certificate | None = None
 
-        # The low watermark, and the certificate of the last stable checkpoint that we have executed.
+        # The low watermark, and the certificate of the last stable checkpoint that we have executed, if any. `low` is
+        # that checkpoint's height, or higher once sync has taken us past the window without one (PBFT-30).
         self.low = self.start
         self.checkpoint: Certificate | None = None
-        # For the timers: whether the current event finalised a block, entered a view, or started a view change.
+        # For the timers: whether the current event finalised a block, entered a view, or started a view change. The
+        # engine clears all three before each event; several can be set by one.
         self.progressed = False
         self.entered_view = False
         self.gave_up = False
@@ -85,14 +92,14 @@ class Core(CommitteeCore):
         return self.low < height <= self.low + self.window
 
     def slot(self, height: int) -> Slot:
-        """Return the slot of a height in the window, creating it if necessary."""
+        """Return a height's slot, creating it if necessary. The caller must check `in_window`, which bounds the log."""
         slot = self.slots.get(height)
         if slot is None:
             slot = self.slots[height] = Slot()
         return slot
 
     def raise_low(self, height: int) -> None:
-        """Raise the low watermark and drop all state at or below it (PBFT-29)."""
+        """Raise the low watermark and drop the entries of `slots` and `voted` at or below it (PBFT-29)."""
         if height <= self.low:
             return
         self.low = height

@@ -3,6 +3,10 @@
 The *base* is the block that a view's first new proposal extends. During a view change `core.active` is False, and
 `core.view` is already the view to enter. `core.me` is this replica's number, or None without a vote. Quorums and f+1
 are counted in *seats*, the replicas' voting weights. PBFT-n are rules of spec/pbft.md.
+
+A replica leaves its view (`start`) on a timeout, or to follow f+1 others. The engine then calls `try_new_view` after
+each event until a view is entered. Signatures are verified before a message gets here. `core.start` is unrelated to
+the method: it is the number of the block on which this committee began.
 """
 
 from raclette.protocols.pbft import records
@@ -59,6 +63,7 @@ class ViewChanging:
         core = self.core
         others = [(change.view, sender) for sender, change in core.view_changes.items() if sender != core.me]
         seats = 0
+        # From the highest view down: once the seats exceed f, an honest replica is in `view` or beyond.
         for view, sender in sorted(others, reverse=True):
             seats += core.committee.weights[sender]
             if seats > core.committee.faults:
@@ -70,6 +75,8 @@ class ViewChanging:
     def is_quorum_waiting(self) -> bool:
         """Whether a quorum has moved to this view or beyond, which restarts the view timer (PBFT-36)."""
         core = self.core
+        # Later views count, since a replica's later VIEW-CHANGE replaces its earlier one. A NEW-VIEW, in contrast,
+        # needs a quorum for exactly its view.
         waiting = [sender for sender, change in core.view_changes.items() if change.view >= core.view]
         return core.committee.weigh(waiting) >= core.committee.quorum
 
@@ -88,10 +95,12 @@ class ViewChanging:
                 # PBFT-31: the NEW-VIEW carries the quorum of VIEW-CHANGEs that justifies it.
                 message = core.own_new_view(core.view, view_changes)
                 self._enter(message)
+                # `_enter` has persisted it, so a restart cannot make us sign a second NEW-VIEW for this view.
                 core.broadcast(message)
                 return
             # Fetch the missing base, and meanwhile try a quorum without its holder: a Byzantine replica may name a
-            # block that no other has, whereas an honest one will deliver it.
+            # block that no other has, whereas an honest one will deliver it. Any quorum is safe, since it shares an
+            # honest replica with every quorum that has committed a block.
             core.want(base.block_hash, core.committee.ids[base.holder])
             senders.remove(base.holder)
 
@@ -111,14 +120,14 @@ class ViewChanging:
         return (
             len(senders) == len(message.view_changes)
             and self.core.committee.weigh(senders) >= self.core.committee.quorum
-            and message.view > 0
+            and message.view > 0  # view 0 begins without a NEW-VIEW
             and all(
                 change.view == message.view and is_valid(change, self.core.start) for change in message.view_changes
             )
         )
 
     def choose(self, message: NewView) -> Base:
-        """Compute the base from the VIEW-CHANGEs; the primary cannot choose it."""
+        """Return the base: the VIEW-CHANGEs' best prepared block, or our final block if that is higher (PBFT-77)."""
         return choose_base(message.view_changes, self.core.final)
 
     def _enter(self, message: NewView) -> None:

@@ -29,8 +29,14 @@ ROUND_KEY = b"round"
 class VotingRecord:
     """This node's voting record at `height`, which keeps it from contradicting itself after a restart (SENATE-31).
 
-    `prepared` and `proposed` are block hashes in `round`, and `is_over` is set once that round's TIMEOUT was sent.
-    `wrote` is the hash of the block that this node built for the height. An empty hash means none.
+    Three fields belong to `round`, and are reset when it advances:
+
+    - `is_over`: whether this node has signed the round's TIMEOUT.
+    - `prepared`: the hash of the block for which it sent PREPARE. That is its own vote, not a quorum.
+    - `proposed`: the hash of the block that it proposed as the round's leader, whoever built it.
+
+    Two last for the height: `wrote`, the hash of the one block that it built itself, and `lock`, its latest lock.
+    An empty hash means none.
     """
 
     height: int
@@ -42,15 +48,15 @@ class VotingRecord:
     lock: Lock | None = None
 
     def has_ended(self, round_number: int) -> bool:
-        """Return whether a TIMEOUT may have been sent for that round."""
+        """Return whether a TIMEOUT may have been sent for that round. Earlier rounds leave no trace, so all count."""
         return self.round > round_number or (self.round == round_number and self.is_over)
 
 
 @dataclass
 class Restored:
-    """The persisted part of a node's state."""
+    """The persisted part of a node's state; None for a missing record. Nothing here checks that heights agree."""
 
-    word: VotingRecord | None = None
+    word: VotingRecord | None = None  # what the node has given its word on
     # The justification, stored in the form of the message that carries it.
     round: RoundChange | None = None
     blocks: list[Block] = field(default_factory=list)
@@ -70,6 +76,7 @@ def restore(codec: Codec, records: Mapping[bytes, bytes]) -> Restored:
 
 
 def _read(codec: Codec, state: Restored, key: bytes, value: bytes) -> None:
+    """Decode one record into `state`. `read_records` turns a DecodeError into StoreDamaged."""
     if key == VOTES_KEY:
         height, round_number, is_over, prepared, proposed, wrote, lock = rlp.decode_list(value, 7)
         state.word = VotingRecord(

@@ -28,7 +28,7 @@ class Slot:
         # Phase -> replica number -> vote.
         self.votes: dict[Phase, dict[int, Vote]] = {phase: {} for phase in Phase}
         self.proposal: Proposal | None = None
-        # Whether the leader's block was found invalid.
+        # Whether the leader's block was found invalid. We then vote for no other proposal of this iteration.
         self.refused = False
 
 
@@ -48,15 +48,17 @@ class Core(CommitteeCore):
         self.parameters = parameters
         self.codec = Codec(self.committee, self.start)
 
-        # The current iteration and our votes in it.
+        # The current iteration and our votes in it, and our latest FINALIZE. Persist it before sending a vote.
         self.promises = Promises()
         # The iterations between our last FINALIZE before start-up and the first one since; None until that is sent.
         # This database sent no FINALIZE in them, so if a peer shows one with our key, our stored votes are outdated.
         self.missed: range | None = None
         self.final_iteration = self.iteration_of(self.final)
-        # Finalization of `final` itself, if known; a proposal on top of it carries this.
+        # Finalization of `final` itself, which a proposal on top of it carries. None for the starting block, and if
+        # `final` became final through a descendant or an enclosing engine. It changes together with `final`.
         self.final_proof: Certificate | None = None
         # Iteration -> the notarization of its block, and of its dummy block. Only iterations after `final_iteration`.
+        # An iteration can have both, since a replica that voted for the block may still time out.
         self.notarized: dict[int, Certificate] = {}
         self.dummies: dict[int, Certificate] = {}
         self.slots: dict[int, Slot] = {}
@@ -79,7 +81,7 @@ class Core(CommitteeCore):
     def want_from(self, certificate: Certificate) -> None:
         """Request a certificate's block from a signer; every honest signer has it."""
         holder = next((self.committee.ids[number] for number, _ in certificate.votes if number != self.me), None)
-        if holder is not None:
+        if holder is not None:  # otherwise we are the only signer
             # The request is dropped once this iteration is final.
             self.want_until(certificate.block_hash, holder, certificate.iteration)
 
@@ -109,33 +111,39 @@ class Core(CommitteeCore):
         return self.low < iteration <= self.iteration + self.parameters.window
 
     def slot(self, iteration: int) -> Slot:
-        """Return the slot of an iteration in the window, creating it if necessary."""
+        """Return an iteration's slot, creating it if necessary. The caller must check `in_window`."""
         slot = self.slots.get(iteration)
         if slot is None:
             slot = self.slots[iteration] = Slot()
         return slot
 
     def forget_old(self) -> None:
-        """Drop the state below the last final block or the window."""
+        """Drop the slots up to `low`, and the notarizations and stored blocks up to `final_iteration`.
+
+        Notarizations outlive the window: a proposal needs one for its parent and for each iteration that it skips.
+        """
         low, final = self.low, self.final_iteration
         for iteration in [known for known in self.slots if known <= low]:
             del self.slots[iteration]
         for notarizations in (self.notarized, self.dummies):
             for iteration in [known for known in notarizations if known <= final]:
-                self.forget(records.proof_key(notarizations.pop(iteration)))  # deletes the stored copy
+                self.forget(records.proof_key(notarizations.pop(iteration)))  # deleted from disk at the next `persist`
         # Delete the stored blocks by iteration, not by height: a block on an abandoned branch may have any height.
         self.forget_bodies(final)
 
     # --- our own statements ---------------------------------------------------------------------------------------
 
     def own_vote(self, phase: Phase, iteration: int, block_hash: bytes, me: int) -> Vote:
-        """Sign a vote. Signatures are deterministic, so repeating the call gives the same bytes."""
+        """Sign a vote. Signatures are deterministic, so repeating the call gives the same bytes.
+
+        It is not persisted, counted or sent. `me` is `self.me`, which the caller has checked not to be None.
+        """
         return make_vote(
             phase, iteration, block_hash, me, self.sign(self.committee.digest(phase, iteration, block_hash))
         )
 
     def count_own_vote(self, vote: Vote) -> None:
-        """Record an own vote for counting."""
+        """Put an own vote into its slot, for the next check for a quorum. Outside the window it is ignored."""
         if self.in_window(vote.iteration):
             self.slot(vote.iteration).votes[vote.phase][vote.sender] = vote
             self.touched[vote.iteration, vote.phase] = None

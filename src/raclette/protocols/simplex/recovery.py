@@ -39,7 +39,7 @@ class Recovery(StatusResponder[Status]):
         self.voting = voting
         self.finality = finality
         self._backoff = StatusBackoff(IDLE_TICKS)
-        # (last final iteration, current iteration) at the previous tick.
+        # (last final iteration, current iteration) at the previous tick. With -1, the first tick is never stuck.
         self._position_at_tick = (-1, -1)
 
     # --- asking ---------------------------------------------------------------------------------------------------
@@ -47,7 +47,8 @@ class Recovery(StatusResponder[Status]):
     def on_tick(self, *, unsettled: bool) -> None:
         """Request missing data if there was no progress since the last tick (SIM-44).
 
-        `unsettled` says that the replica waits for something, so that a lack of progress may be due to a lost message.
+        `unsettled` says that the replica waits for something. Without progress it is then *stuck*, perhaps on a lost
+        message. If not stuck, it sends a status every `IDLE_TICKS`, since it may have missed a whole iteration.
         """
         core = self.core
         position = (core.final_iteration, core.iteration)
@@ -73,7 +74,7 @@ class Recovery(StatusResponder[Status]):
         """Return a bounded list of messages that the status's sender lacks (SIM-53)."""
         core = self.core
         answers: list[SimplexMessage] = []
-        if status.final < core.final_iteration:
+        if status.final < core.final_iteration:  # `status.final` is an iteration too, not a height
             # Our last final block with its certificate; None if we cannot prove it.
             final = self.decided(Finalized, core.codec.finality_claims)
             if final is not None:
@@ -82,7 +83,8 @@ class Recovery(StatusResponder[Status]):
         first = max(core.final_iteration + 1, core.iteration - RESENT_VOTES)
         answers += self._own_votes(range(first, core.iteration + 1), me)
         if status.iteration > core.iteration or status.final > core.final_iteration:
-            # The peer is ahead, so our own status makes it send what we lack.
+            # The peer is ahead, so our own status makes it send what we lack. Each of us may be ahead in one respect;
+            # the base class's rate limit then bounds the exchange.
             answers.append(self.status())
         return answers
 
@@ -115,7 +117,11 @@ class Recovery(StatusResponder[Status]):
     # --- after a restart ------------------------------------------------------------------------------------------
 
     def restore(self, state: Restored) -> None:
-        """Load iteration, votes and certificates from the records (SIM-43)."""
+        """Load iteration, votes and certificates from the records (SIM-43).
+
+        This runs while the engine is constructed, and sends nothing. `rejoin` follows at `Started`, with the same
+        state.
+        """
         core = self.core
         for block in state.blocks:
             # `core.bodies` indexes the stored blocks by hash, so that each can be deleted once its iteration is final.
@@ -140,8 +146,10 @@ class Recovery(StatusResponder[Status]):
         """Restore unfinalised blocks, resend own votes and complete steps that the crash interrupted."""
         core = self.core
         for block in state.blocks:
+            # Skip those that `restore` has dropped. The blocks are sorted by height, so parents come first.
             if block.hash in core.bodies:
                 import_block(core.chain, block)
+        # The chain is ahead of the voting record. Its block and dummy votes can go, since their iteration is final.
         if core.final_iteration >= core.iteration:
             self.finality.skip_to(core.final_iteration + 1)
             core.forget_old()
