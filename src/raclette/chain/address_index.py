@@ -1,16 +1,16 @@
 """Index from addresses to the transactions that involve them, for explorers.
 
+A *mention* is one occurrence of an address, its *subject*, in a transaction or among those that a block pays. Each is
+a row with an empty value and this key, so one range scan lists a subject's mentions of one kind in chain order:
+
     "mention/" | kind (1 byte) | subject | block number (5) | position in the block (3) | log index (3)
 
-A row is only a hint: a reader loads the transaction at that position and checks that it really involves the address.
+The last three columns are the *place*. `indexing` writes the rows; this module defines and scans them.
+
+A row is only a hint: a reader loads the transaction at that place and checks that it really involves the address.
 Rows of reverted blocks therefore need no deletion. Writes are idempotent, so a crash or reorganisation only re-indexes
-some blocks.
-
-Rows without a place record that an account has held a token. The current balance comes from the contract, which may
-compute it in any way.
-
-A *mention* is one occurrence of an address, its *subject*, in a transaction or a block's earnings. A *place* is the
-last three columns of the key above. Rows have empty values. `indexing` writes them; this module defines and scans them.
+some blocks. Likewise, a row that says that an account has held a token stays when the token is spent: the reader asks
+the contract for the current balance.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -35,7 +35,7 @@ HAS_HAD, WAS_HAD_BY = 6, 7
 # The prefix of all rows. They share their table with the index by transaction hash. Older releases look up only hashes
 # in that table, so these rows do not disturb them.
 MARK = b"mention/"
-# The key prefix of each kind.
+# The key prefix of each kind. Kinds are stored, so keep their numbers. `row_of` gives none from HAS_HAD on a place.
 ROW = [MARK + bytes((kind,)) for kind in range(WAS_HAD_BY + 1)]
 
 NUMBER_BYTES = 5
@@ -48,7 +48,7 @@ PLACE_BYTES = NUMBER_BYTES + 2 * _INDEX_BITS // 8
 
 
 class Mention(NamedTuple):
-    """A transaction's reference to `subject`; `log` is the index of the log that contains it."""
+    """A transaction's reference to `subject`. `log` is the index of the log that contains it, and 0 if none does."""
 
     kind: int
     subject: bytes
@@ -56,7 +56,7 @@ class Mention(NamedTuple):
 
 
 def row_of(mention: Mention, number: int, index: int) -> bytes:
-    """Return the row key of a mention in transaction `index` of block `number`."""
+    """Return the row key of a mention in block `number`. `index` is the transaction's position, or `BLOCK_END`."""
     kind, subject, log = mention
     return ROW[kind] + subject + (b"" if kind >= HAS_HAD else Place(number, index, log).encode())
 
@@ -79,6 +79,7 @@ class Place(NamedTuple):
         return cls(packed >> 2 * _INDEX_BITS, packed >> _INDEX_BITS & _INDEX_MAX, packed & _INDEX_MAX)
 
 
+# The bounds of a scan over the whole chain. `END` is exclusive, and has the highest block number that a key can hold.
 START, END = Place(0, 0), Place((1 << 8 * NUMBER_BYTES) - 1, 0)
 
 
@@ -108,6 +109,7 @@ def places(
         prefix = ROW[kind] + subject
         rows = reader.scan(Table.INDEX, prefix + first.encode(), prefix + end.encode(), reverse=newest)
         # The length check skips other keys in the range, such as those of a longer subject with the same beginning.
+        # It runs lazily and so sees the last kind's `prefix`, which is safe because all kinds' are equally long.
         scans.append(Place.decode(row[-PLACE_BYTES:]) for row, _ in rows if len(row) == len(prefix) + PLACE_BYTES)
     # Yield each place once: a row left by a reverted block may have the same place as a valid row of another kind.
     return (place for place, _ in groupby(merge(*scans, reverse=newest)))
@@ -116,6 +118,7 @@ def places(
 def row_suffixes(reader: Reader, kind: int, subject: bytes, after: bytes = b"") -> Iterator[bytes]:
     """Return, in order, the rest of each key that begins with `subject`, for a kind whose rows have no place.
 
+    Here `subject` is only a row's leading part: HAS_HAD with an account gives each of its "token | token id".
     A non-empty `after` continues a listing after that suffix.
     """
     prefix = ROW[kind] + subject

@@ -1,8 +1,8 @@
 """The block header, in Ethereum's format so that standard tools can hash it.
 
-It has London's fields unless genesis sets a later fork. Source: Ethereum Yellow Paper, section 4.3 and EIP-1559.
-Consensus data is in `extra_data`, as in QBFT. Certificates (a quorum's signatures) are outside the header, so a block
-has the same hash in every consensus round.
+It has the fields of Ethereum's London upgrade, unless genesis selects a later upgrade ("fork"), which appends more.
+Source: Ethereum Yellow Paper, section 4.3 and EIP-1559. Consensus data is in `extra_data`, as in QBFT. Certificates (a
+quorum's signatures) are outside the header, so a block has the same hash whichever quorum has signed it.
 """
 
 from dataclasses import dataclass, replace
@@ -30,7 +30,7 @@ EXTRA_DATA_BYTES_MAX = 4096
 # Number of fields in a London header.
 HEADER_FIELDS = 16
 # Empty values of the fields added after London: withdrawals root, blob gas used, excess blob gas, beacon root and
-# requests hash. Only a development chain has blobs.
+# requests hash (the SHA-256 of no bytes). Only a development chain has blobs.
 LATER_FIELDS = (
     EMPTY_ROOT,
     b"",
@@ -43,7 +43,8 @@ ENCODED_BYTES_MAX = EXTRA_DATA_BYTES_MAX + 1_024
 
 
 # The RLP prefix of the 256-byte logs bloom, and its offset in an encoded header. Before it come the list's prefix (3
-# bytes), five hashes and an address, each with a prefix of one byte.
+# bytes), five hashes and an address, each with a prefix of one byte. The offset is fixed: the bloom and
+# `ENCODED_BYTES_MAX` keep the list's length between 256 and 65,535, so that length always takes two bytes.
 _BLOOM_PREFIX = b"\xb9\x01\x00"
 _BLOOM_OFFSET = 3 + 5 * (1 + len(ZERO_HASH)) + 1 + ADDRESS_BYTES
 
@@ -66,7 +67,8 @@ class Header:
     """A block's header. Its `hash` identifies the block.
 
     `timestamp` is in whole seconds since 1970 (as Ethereum's); `difficulty` is the expected number of hashes for
-    proof-of-work engines and 1 for the others.
+    proof-of-work engines and 1 for the others. `nonce` is the proof of work's solution; other protocols may use it and
+    `mix_hash` for their own data, such as a change of validators. Only decoding checks the sizes of fields.
     """
 
     parent_hash: bytes
@@ -85,11 +87,13 @@ class Header:
     nonce: bytes = ZERO_NONCE
     base_fee: int = 0
     uncles_hash: bytes = EMPTY_UNCLES_HASH
-    # How many of the `LATER_FIELDS` the header has. All have their empty values, except the second, `blob_gas`.
+    # How many of the `LATER_FIELDS` the header has, 0 to 5. All have their empty values, except the second, `blob_gas`.
+    # Keep `blob_gas` at 0 unless `later` is at least 2: otherwise it is neither encoded nor hashed.
     later: int = 0
     blob_gas: int = 0
 
     def _fields(self) -> list[bytes]:
+        """Return the fields in wire order, which is not the class's. `prehash` and `from_items` index into it."""
         later = list(LATER_FIELDS[: self.later])
         # Fill in the blob gas, if the header has that field. Otherwise both the slice and the new list are empty.
         later[1:2] = [int_to_bytes(self.blob_gas)] * (self.later > 1)
@@ -136,7 +140,8 @@ class Header:
     def known_as(self, name: bytes) -> "Header":
         """Return a copy whose `hash` is `name`, whatever its fields hash to.
 
-        A development chain that forks another chain uses this, so that its first block keeps the original's hash.
+        A development chain that continues another chain uses this, so that its first block keeps the original's hash.
+        Only the cached property is set, so `==` ignores `name`, and `replace` or encoding and decoding loses it.
         """
         copy = replace(self)
         vars(copy)["hash"] = name
@@ -148,7 +153,7 @@ class Header:
         if len(data) > ENCODED_BYTES_MAX:
             raise DecodeError("header-size", f"{len(data)} bytes, at most {ENCODED_BYTES_MAX}")
         header = cls.from_items(rlp.decode_list(data))
-        vars(header)["encoded"] = data  # fills the cached property: encoding again would give the same bytes
+        vars(header)["encoded"] = data  # fills the cached property; safe, since only canonical RLP decodes
         return header
 
     @classmethod
@@ -156,7 +161,8 @@ class Header:
         """Build a header from RLP items, checking their sizes. Raises DecodeError."""
         later = len(items) - HEADER_FIELDS
         blob_gas = items[HEADER_FIELDS + 1] if later > 1 else b""
-        # The fields after London's must have their empty values, except for the blob gas.
+        # The fields after London's must have their empty values, except for the blob gas. Too many fields also fail
+        # the comparison, since its right side has at most five.
         if later < 0 or items[HEADER_FIELDS:] != [*LATER_FIELDS[:1], blob_gas, *LATER_FIELDS[2:]][:later]:
             raise DecodeError("header-fields", f"{len(items)} fields, or later forks' fields with unsupported values")
         extra_data = as_bytes(items[12])

@@ -1,7 +1,11 @@
 """Initialisation of an empty store from genesis, and reopening of an existing one.
 
-`Chain.open` uses both. The store names four blocks: genesis, the head, the last final block, and the *base*, whose
-state and trie are on disk. In a new store all four are the first block.
+`begin` initialises the store, or checks that it holds the expected chain. Only then can `reopen` read the four blocks
+that the store names: genesis, the head, the last final block, and the *base*, whose state is on disk. In a new store
+all four are genesis. `Chain.open` uses both functions.
+
+The state is stored twice: as key-value rows (STATE), and as the nodes of the Merkle trie over them (TRIE). An
+`Archive` reads blocks from the store, and `records` is its module, which defines the keys.
 """
 
 from collections.abc import Mapping, Sequence
@@ -32,8 +36,9 @@ def begin(
 ) -> None:
     """Write the first block and its state, unless the store has them.
 
-    The first block is block 0, or the block of another chain that this one forks. `nodes` are the state's trie nodes,
-    if known. Raises StoreRefused if the store has another chain, Misuse if `genesis` does not match `state`.
+    `genesis` is block 0, or the block of another chain that this one continues (forks). `nodes` may supply the result
+    of `nodes_of_state(state)`; only its root is then checked, and the caller vouches that it belongs to `state`.
+    Raises StoreRefused if the store has another chain or an unknown format, Misuse if `genesis` does not match `state`.
     """
     store = archive.store
     stored_hash = store.get(Table.META, records.GENESIS_KEY)
@@ -41,6 +46,7 @@ def begin(
         nodes = nodes_of_state(state) if nodes is None else nodes
         if genesis.transactions or root_of_nodes(nodes) != genesis.header.state_root:
             raise Misuse("the genesis block must have no transactions, and its state root must match the given state")
+        # No chain is lost here: `GENESIS_KEY` is written atomically with the last rows, so without it none has begun.
         _delete_partial_state(store)
         batch = write_state(store, state, nodes)
         put_genesis(batch, genesis, chain_id)
@@ -48,6 +54,7 @@ def begin(
         return
     version = int.from_bytes(store.get(Table.META, records.FORMAT_KEY) or b"", "big")
     # These are the oldest and the newest format; the newest adds internal transfers ("moves") to receipts.
+    # A missing row reads as format 0, and is refused too.
     if not records.FORMAT <= version <= records.FORMAT_WITH_MOVES:
         newest = records.FORMAT_WITH_MOVES
         raise StoreRefused(f"the chain is stored in format {version}, but this Raclette reads formats 1 to {newest}")
@@ -64,7 +71,7 @@ def begin(
 def _delete_partial_state(store: Store) -> None:
     """Delete the state and trie rows that an interrupted initialisation has left."""
     for table in (Table.STATE, Table.TRIE):
-        rows = store.scan(table)
+        rows = store.scan(table)  # a running scan is unaffected by writes, so deleting during it is safe
         while chunk := list(islice(rows, ROWS_AT_ONCE_MAX)):
             batch = Batch()
             for key, _ in chunk:
@@ -73,7 +80,10 @@ def _delete_partial_state(store: Store) -> None:
 
 
 def write_state(store: Store, state: Mapping[bytes, bytes], nodes: Sequence[tuple[bytes, bytes]]) -> Batch:
-    """Write the state and its trie `nodes` (path, encoding) in batches. Return the last batch unwritten."""
+    """Write the state and its trie `nodes` (path, encoding) in batches. Return the last batch unwritten.
+
+    The caller adds the rows that declare the state complete, and writes it. An empty value means absent: it has no row.
+    """
     # Write in key order, so that RocksDB's files do not overlap and need no compaction.
     rows = chain(
         ((Table.STATE, key, value) for key, value in sorted(state.items(), key=itemgetter(0)) if value),
@@ -81,6 +91,7 @@ def write_state(store: Store, state: Mapping[bytes, bytes], nodes: Sequence[tupl
     )
     batch = Batch()
     while chunk := list(islice(rows, ROWS_AT_ONCE_MAX)):
+        # Write a chunk only once another is known to follow.
         if batch.operations:
             store.write(batch)
         batch = Batch()

@@ -5,8 +5,11 @@ Source: Ethereum Yellow Paper, section 4.3.2: the Merkle-Patricia trie of the li
 The indexes are consecutive, so the trie's shape follows from their count, and only its hashes are computed. Index 0 has
 the key 0x80, indexes 1 to 127 are their own one-byte keys, and a larger index follows the byte 0x80 + its length.
 
+For example, three items have the keys 0x80, 0x01 and 0x02. The root's child 8 is the leaf of item 0, and its child 0 a
+branch with the other two. A node's *path* is the part of the key that the nodes above it have not consumed.
+
 A *ref* is how a parent node holds a child: the child's hash, or its encoding if that is shorter than 32 bytes. A branch
-node has `WIDTH` refs: one for each hex digit (nibble), and a value that is always empty here.
+node has `WIDTH` refs: one for each hex digit (nibble), and a value, which is empty since no key is a prefix of another.
 """
 
 from collections.abc import Callable, Sequence
@@ -30,7 +33,10 @@ LeafRef: TypeAlias = Callable[[bytes], bytes]
 
 
 def ordered_root(items: Sequence[bytes], *, repeat: bool = False) -> bytes:
-    """Return the trie root of `items`, none of which may be b"". `repeat` caches leaves that recur across lists."""
+    """Return the trie root of `items`. No item may be b"", which in a trie means that the key is absent.
+
+    `repeat` says that equal items recur, as plain receipts do, and caches their leaves. It never changes the result.
+    """
     if not items:
         return EMPTY_ROOT
     caches_leaves = repeat and max(map(len, items)) <= REPEATING_BYTES_MAX
@@ -39,11 +45,13 @@ def ordered_root(items: Sequence[bytes], *, repeat: bool = False) -> bytes:
 
 @lru_cache(ROOTS_CACHED)
 def _root_of(items: tuple[bytes, ...], leaf_ref: LeafRef) -> bytes:
+    """Return the root of one or more items. Unlike a ref, a root is a hash however short its node is."""
     count = len(items)
     if count == 1:
         return keccak256(_encode_leaf(items[0], path=0x80, nibbles=2))
     refs = [EMPTY_REF] * WIDTH
-    # The root's children 0 to 7 hold the indexes 1 to 127. Child 8 holds index 0 and those from 128 on.
+    # The keys 0x80 and 0x01 differ in their first nibble, so the root is a branch. Its children 0 to 7 hold the indexes
+    # 1 to 127, hence `max(1, start)`. Child 8 holds index 0 and those from 128 on.
     for start in range(0, min(count, 128), 16):
         refs[start >> 4] = _subtree_ref(items, max(1, start), min(count, start + 16), nibbles=1, leaf_ref=leaf_ref)
     refs[8] = ref_of(_encode_leaf(items[0], path=0, nibbles=1)) if count <= 128 else _child_8_ref(items, leaf_ref)
@@ -54,6 +62,7 @@ def _child_8_ref(items: tuple[bytes, ...], leaf_ref: LeafRef) -> bytes:
     """Return the ref for the keys that start with nibble 8: index 0 and the multi-byte keys."""
     refs = [EMPTY_REF] * WIDTH
     refs[0] = ref_of(_encode_leaf(items[0], path=0, nibbles=0))
+    # The second nibble is the index's length in bytes: child 1 holds 128 to 255, child 2 holds 256 to 65,535, etc.
     start, index_bytes = 128, 1
     while start < len(items):
         end = 1 << 8 * index_bytes
@@ -63,10 +72,14 @@ def _child_8_ref(items: tuple[bytes, ...], leaf_ref: LeafRef) -> bytes:
 
 
 def _subtree_ref(items: tuple[bytes, ...], start: int, end: int, nibbles: int, leaf_ref: LeafRef) -> bytes:
-    """Return the ref of the subtree of items[start:end], whose paths are the last `nibbles` nibbles of each index."""
+    """Return the ref of the subtree of items[start:end], whose paths are the last `nibbles` nibbles of each index.
+
+    The range must not be empty, and its indexes must agree in all higher nibbles.
+    """
     if end - start == 1:
         return ref_of(_encode_leaf(items[start], start & ((1 << 4 * nibbles) - 1), nibbles))
     # The branch is at the first nibble in which the indexes differ. Count the nibbles that follow that one.
+    # They are consecutive, so it suffices to compare the first and the last. Those differ, so the count stays >= 0.
     child_nibbles = nibbles - 1
     while start >> (4 * child_nibbles) == (end - 1) >> (4 * child_nibbles):
         child_nibbles -= 1
@@ -79,6 +92,7 @@ def _subtree_ref(items: tuple[bytes, ...], start: int, end: int, nibbles: int, l
             refs[(start >> 4 * child_nibbles) & 15] = _subtree_ref(items, start, stop, child_nibbles, leaf_ref)
             start = stop
     else:
+        # The branch consumes the last nibble, so its children are leaves with empty paths.
         first = start & 15
         refs[first : first + end - start] = map(leaf_ref, items[start:end])
     branch = ref_of(wrap_list(refs))

@@ -35,7 +35,11 @@ _VERIFIER = Ed25519Verifier()
 
 
 class CheckedChain(NamedTuple):
-    """A chain to check. Certificates and rewards need an `engine`; `sides` re-executes side branches too."""
+    """The *subject* of a check. Without an `engine`, certificates and rewards are not checked against the protocol.
+
+    `sides` also re-executes the blocks outside the head's branch. `store` is the real, writable store: wrap it in
+    `_ReadOnlyStore` for anything that may write.
+    """
 
     chain: Chain
     store: Store
@@ -44,7 +48,7 @@ class CheckedChain(NamedTuple):
 
 
 class _ReadOnlyStore:
-    """A `Store` that ignores writes, since a starting node may clean up."""
+    """A `Store` that drops writes. A starting node may clean up, which must neither fail nor change the database."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -74,7 +78,7 @@ def open_subject(store: Store, genesis: Genesis, first_block: Block) -> CheckedC
 
     Raises ConfigError (genesis), StoreRefused, StoreDamaged.
     """
-    signer = Ed25519Signer(bytes(HASH_BYTES))  # it signs nothing
+    signer = Ed25519Signer(bytes(HASH_BYTES))  # a key of zeros is safe: the node gets no events and signs nothing
     config = NodeConfig(genesis, signer, beneficiary=bytes(20), active=False, first_block=first_block)
     node = Node(config, _ReadOnlyStore(store))
     return CheckedChain(node.chain, store, node.engine)
@@ -83,7 +87,10 @@ def open_subject(store: Store, genesis: Genesis, first_block: Block) -> CheckedC
 def examine(
     subject: CheckedChain, verifier: Verifier = _VERIFIER, plan: CheckPlan = DEFAULT_PLAN
 ) -> Generator[str, None, None]:
-    """Yield each problem as a line that names table and key. Reads the whole database."""
+    """Yield each problem as a line that names table and key. Reads the whole database.
+
+    `plan` has the caller's hooks for progress and parallel work. Its two `inspect_` hooks are replaced.
+    """
     chain, store, engine, sides = subject
     plan = _Inspector(subject, verifier).added_to(plan)
     yield from chain.verify(None if engine is None else chain.reward_of, sides=sides, plan=plan)
@@ -91,7 +98,7 @@ def examine(
     plan.progress("the node's records", 0, None)
     if isinstance(engine, TermsEngine):
         # `kept.header` is the lowest unpruned header. Below it, pruning leaves only each term's `base`: the block after
-        # which that term began.
+        # which that term began. Genesis stays too, so the scan starts at 1. It is empty if nothing was pruned (0).
         term_bases = {term.base.number for term in engine.terms.all}
         for key, _ in store.scan(Table.CANONICAL, number_key(1), number_key(max(1, chain.kept.header))):
             if int.from_bytes(key) not in term_bases:
@@ -103,7 +110,8 @@ def examine(
         except StoreDamaged as damage:
             yield damage.what
     yield from _verify_evidence(store)
-    # Loading the stored transactions of this node's clients verifies their hashes.
+    # Loading the stored transactions of this node's clients verifies their hashes. The result is discarded, so any
+    # `now` will do.
     try:
         PromisedTransactions(_ReadOnlyStore(store)).recover(now=0)
     except StoreDamaged as damage:
@@ -111,7 +119,7 @@ def examine(
 
 
 def range_verifier(subject: CheckedChain) -> VerifyRange:
-    """Return the function with which `examine` checks a range of blocks."""
+    """Return the check that `examine` applies to a range of blocks, for a worker process with its own subject."""
     return subject.chain.range_verifier(_Inspector(subject, _VERIFIER).added_to(DEFAULT_PLAN))
 
 
@@ -122,6 +130,7 @@ class _Inspector:
         chain, store, self._engine, _ = subject
         self._chain, self._store, self._verifier = chain, store, verifier
         self._mentions = mention_finder(chain.ledger)
+        # The last indexed block. The index may lag behind the head, so rows that are missing above it are no damage.
         self._indexed_height = Index(chain, chain.ledger, store).reached
 
     def added_to(self, plan: CheckPlan) -> CheckPlan:
@@ -135,8 +144,8 @@ class _Inspector:
         signed = []  # (header, its certificate's signatures), which `check_certificate` leaves unverified
         certificates = self._store.get_many(Table.CERTIFICATES, [header.hash for header in headers])
         for header, certificate in zip(headers, certificates, strict=True):
-            # Earlier releases stored an empty row for a block that was too far below a certified one to get a
-            # certificate.
+            # A final block may lack a certificate: one that is too far below a certified block gets none. Its row is
+            # then absent or, from earlier releases, empty.
             if header.number > self._chain.finalized.number or not certificate:
                 continue
             try:
@@ -149,7 +158,7 @@ class _Inspector:
                 yield problem(Table.CERTIFICATES, header.hash, f"wrong signature of {author} for block {header.number}")
 
     def _verify_mentions(self, number: int, transactions: Iterable[tuple[bytes, Receipt]]) -> Iterator[str]:
-        """Check that the explorer's index has every transaction up to its height. Extra rows are harmless."""
+        """Check that the index has all mentions of block `number`. Extra rows are harmless: readers verify each row."""
         if number > self._indexed_height:
             return
         for index, (raw, receipt) in enumerate(transactions):
@@ -164,7 +173,10 @@ class _Inspector:
 
 
 def _verify_evidence(store: Reader) -> Iterator[str]:
-    """Check the proofs of misbehaviour. A row maps (accused id, SHA-256 of proof) to (reason, zero byte, proof)."""
+    """Check that the proofs of misbehaviour are intact, but not that they prove anything.
+
+    A row maps (accused id, as long as a hash; SHA-256 of proof) to (reason, zero byte, proof).
+    """
     for key, value in store.scan(Table.EVIDENCE):
         reason, _, proof = value.partition(b"\0")
         if key[HASH_BYTES:] != sha256(proof).digest() or not reason.isascii():

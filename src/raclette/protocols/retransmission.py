@@ -5,6 +5,8 @@ Source: the BFT library in Castro's thesis (2001, section 5.2).
 A *status* is a protocol's own message that says how far a replica has got. `StatusBackoff` decides when to send one,
 and each protocol's subclass of `StatusResponder` answers it. A replica is *stalled* if it waits for progress that does
 not come. `core` is the engine's shared state; `core.me` is this replica's number, or None on a node without a vote.
+
+Nothing is acknowledged. Statuses never stop, so it is safe to lose or ignore one, or its answer: the next asks again.
 """
 
 from abc import ABC, abstractmethod
@@ -34,7 +36,8 @@ class StatusBackoff:
 
     def __init__(self, idle_ticks: int) -> None:
         self._idle_ticks = idle_ticks
-        # Ticks since the last status, and statuses since the last progress.
+        # `_ticks` counts since the last status of either kind, idle or stalled, so a stall's first tick sends one at
+        # once. `_sent` counts the statuses of the current stall.
         self._ticks = 0
         self._sent = 0
 
@@ -44,7 +47,7 @@ class StatusBackoff:
         return min(1 << (self._sent // 4), STALLED_TICKS_MAX)
 
     def tick(self, *, stalled: bool) -> bool:
-        """Count a tick and return whether a status is due."""
+        """Count one firing of the timer. Return whether a status is due, and if so count it as sent."""
         self._ticks += 1
         if not stalled:
             self._sent = 0
@@ -56,12 +59,16 @@ class StatusBackoff:
 
 
 class StatusResponder(ABC, Generic[StatusT]):
-    """Responder to status messages, limited to one answer per replica in half a `period` (ns)."""
+    """Responder to status messages, limited to one answer per replica in half a `period` (ns).
+
+    `period` is the length of a tick. A status is small and its answer may hold blocks, hence the limit. With half a
+    period, a replica that asks at every tick is still answered if the network's delay varies a little.
+    """
 
     def __init__(self, core: CommitteeCore, period: int) -> None:
         self.period = period
         self.core = core
-        # Replica number -> the time (ns) at which its status was last answered.
+        # Replica number -> when (ns) its status was last answered, even with nothing. The committee bounds the size.
         self._answered_at: dict[int, int] = {}
 
     @abstractmethod
@@ -69,7 +76,7 @@ class StatusResponder(ABC, Generic[StatusT]):
         """Return the messages that the status's sender lacks. `me` is this replica's number."""
 
     def on_status(self, peer: bytes, status: StatusT) -> None:
-        """Answer a replica's status, subject to the rate limit."""
+        """Answer another replica's status, subject to the rate limit. Nodes without a vote get and give no answer."""
         core = self.core
         sender = core.committee.numbers.get(peer)  # None if the peer is not a validator
         if core.me is None or sender is None or sender == core.me:
@@ -89,8 +96,9 @@ class StatusResponder(ABC, Generic[StatusT]):
     ) -> DecidedT | None:
         """Return the announcement of `header` (default: the last final block); None without body or certificate.
 
-        `make` is the protocol's message class, and `finality_claims` extracts the signatures from a certificate. The
-        result is also None if that fails, and for the engine's first block, which was never voted on.
+        This is a helper for `answers`, and sends nothing. `header` must be final. `make` is the protocol's message
+        class, and `finality_claims` extracts the signatures from a certificate. The result is also None if that fails,
+        and for the block on which the engine started (number `core.start`), since this committee never voted on it.
         """
         core = self.core
         final = header or core.final

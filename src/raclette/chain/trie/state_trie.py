@@ -22,9 +22,10 @@ PATHS_REMEMBERED_MAX = 100_000
 
 
 class StateTrie(Trie):
-    """One version of the state trie. `storages` has the changed storage tries by account path.
+    """One version of the state trie. It inherits `root`, the top node, and `source`, which loads nodes from disk.
 
-    `source` loads the nodes that are not in memory.
+    `storages` has, by account path, the storage tries changed since the base; the method `storage` finds any account's.
+    Versions may share that mapping, so it is only ever replaced, never changed in place.
     """
 
     __slots__ = ("storages",)
@@ -43,11 +44,11 @@ class StateTrie(Trie):
         changed = self.storages.get(path)
         if changed is not None:
             return changed
-        root = root_in(self.get_path(path))  # the storage root in the account's record
+        root = root_in(self.get_path(path))  # from the account's record; `EMPTY_ROOT` if there is no such account
         return Trie() if root == EMPTY_ROOT else _storage_of(self.source, path, root)
 
     def update_paths(self, changes: list[Change]) -> "StateTrie":
-        """Return a new version of the account trie with the same storage tries."""
+        """Return a new version with these (path, value) pairs. Unlike `updated`, it leaves all storage as it is."""
         return StateTrie(super().update_paths(changes).root, self.source, self.storages)
 
     def prove_slots(self, address: bytes, slots: Sequence[int]) -> list[list[bytes]]:
@@ -56,12 +57,16 @@ class StateTrie(Trie):
         return [storage.prove(keccak256(slot.to_bytes(HASH_BYTES))) for slot in slots]
 
     def drop_shared_storages(self, base: "StateTrie") -> None:
-        """Drop the storage tries that are shared with `base`, the version that has just become the base."""
+        """Drop the storage tries that are shared with `base`, the version that has just become the base.
+
+        This version must descend from `base`. The shared tries are on disk by now, where `storage` finds them again.
+        `base` itself keeps its own until `drop_storages`, so that further versions can be compared with it.
+        """
         if self.storages and self is not base:
             self.storages = {path: trie for path, trie in self.storages.items() if base.storages.get(path) is not trie}
 
     def drop_storages(self) -> None:
-        """Drop all storage tries, which the table now supplies.
+        """Drop all storage tries from memory, since they are now on disk.
 
         Call this on the new base, after `drop_shared_storages` has compared the other versions with it.
         """
@@ -75,7 +80,7 @@ def _storage_of(source: NodeSource, path: bytes, root: bytes) -> Trie:
 
 
 class PathCache:
-    """A cache of the trie paths of state keys, which saves hashing."""
+    """A cache of the trie paths of keys. A path depends on its key alone, so no entry goes stale."""
 
     def __init__(self) -> None:
         self._paths: dict[bytes, bytes] = {}
@@ -91,7 +96,11 @@ class PathCache:
 
 
 def updated(trie: StateTrie, changes: Changes, paths: PathCache) -> StateTrie:
-    """Return the trie after `changes`, which must include the account record of every changed slot."""
+    """Return the trie after `changes`, which must include the account record of every changed slot.
+
+    That holds even if the flat record is unchanged: only the records in `changes` get a new storage root.
+    A value of None deletes its key. The given version stays as it is.
+    """
     # Writes to the state trie itself; slot writes by account path; and (path, record) of the accounts whose storage
     # root must be filled in. Contract code is in no trie.
     writes: list[Change] = []
@@ -99,6 +108,7 @@ def updated(trie: StateTrie, changes: Changes, paths: PathCache) -> StateTrie:
     awaiting_root: list[tuple[bytes, bytes]] = []
     for key, value in changes.items():
         if len(key) == ADDRESS_BYTES:
+            # The "stub" is the placeholder. A deleted account, or one without storage, needs no root filled in.
             if value is None or not has_stub_root(value):
                 writes.append((paths.of(key), value))
             else:
@@ -112,9 +122,10 @@ def updated(trie: StateTrie, changes: Changes, paths: PathCache) -> StateTrie:
     storages = trie.storages
     if slots:
         storages = {**storages} | {path: trie.storage(path).update_paths(edits) for path, edits in slots.items()}
+    # The slots must be applied first, since they determine the roots. An account without slot writes keeps its root.
     for path, record in awaiting_root:
         storage = storages.get(path) or trie.storage(path)
         writes.append((path, with_root(record, storage.root_hash)))
     trie = trie.update_paths(writes)
-    trie.storages = storages
+    trie.storages = storages  # safe: `StateTrie.update_paths` returns a new object, even without writes
     return trie

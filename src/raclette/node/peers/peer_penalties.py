@@ -1,11 +1,14 @@
 """Peer penalties: faults lower a peer's score, a low score disconnects it, and evidence is stored.
 
-`scores.py` does the arithmetic; this module adds the node's policy. *Evidence* is what the consensus engine attaches to
-an accusation. It *proves* a fault if it holds two conflicting statements that the peer has signed.
+`scores.py` does the arithmetic; this module adds the node's policy. A *fault* costs *points*, according to its reason.
+A peer's *score* is minus its points, and at the limit it is *banned*: disconnected and refused for a while.
+An *accusation* is a fault that the consensus engine reports, perhaps with *evidence*. The fault is *proven* only if
+that evidence holds two conflicting statements that the peer has signed.
 
-To avoid isolating itself, a node bans no more validators than the protocol tolerates unless it has proof, and does not
-drop its last link for a fault that an honest peer can cause (SUSPICIONS). If the chain has moved to rules that need a
-later release, the node cannot tell the new messages from faults, so it counts only proven faults.
+To avoid isolating itself, a node bans no more validators than the protocol tolerates, and does not drop its last link
+for a fault that an honest peer can cause (SUSPICIONS). Neither rule protects a peer whose fault is proven, or is worth
+a ban by itself, like a bad signature. If the chain has moved to rules that need a later release, the node cannot tell
+the new messages from faults, so it counts only proven faults.
 """
 
 from collections.abc import Callable
@@ -20,12 +23,16 @@ from raclette.store.contract import Batch, Store, Table
 
 # Largest evidence stored: two signed statements about one block are a few hundred bytes.
 EVIDENCE_BYTES_MAX = 64 * 1024
-# Most proofs kept: the first ones suffice, and more would only fill the disk.
+# Most pieces of evidence kept, proven or not. Beyond either limit nothing is stored, but the penalty still applies.
 EVIDENCE_COUNT_MAX = 10_000
 
 
 class PeerPenalties:
-    """Scores and evidence of one node."""
+    """Scores and evidence of one node.
+
+    `links` has the connected peers. `out` supplies the time (`now`, ns), the log (`note`) and disconnection (`drop`).
+    `Scores` only queues its writes, so `_store_scores` must follow a change for it to survive a restart.
+    """
 
     def __init__(self, store: Store, links: Links, out: Outbound, validators: Callable[[], tuple[bytes, ...]]) -> None:
         """Load scores and evidence; `validators()` returns the current validators. Raises StoreDamaged."""
@@ -36,10 +43,10 @@ class PeerPenalties:
         self._scores = Scores(store)
         # Returns whether this release can follow the chain's current rules. The node sets it where rules can change.
         self.knows_rules: Callable[[], bool] = lambda: True
-        self._evidence = {key for key, _ in store.scan(Table.EVIDENCE)}
+        self._evidence = {key for key, _ in store.scan(Table.EVIDENCE)}  # kept equal to the table's keys
 
     def score(self, peer: bytes) -> int:
-        """Return the peer's score, 0 or less."""
+        """Return the peer's score, 0 or less. A ban resets it to 0, so only `banned_for` tells who is banned."""
         return self._scores.score(self._out.now, peer)
 
     def counts(self) -> dict[str, int]:
@@ -47,9 +54,9 @@ class PeerPenalties:
         return self._scores.counts()
 
     def banned_for(self, peer: bytes) -> int:
-        """Return the remaining nanoseconds of the peer's ban."""
+        """Return the remaining nanoseconds of the peer's ban; 0 if it is not banned."""
         remaining = self._scores.banned_for(self._out.now, peer)
-        # Even this query can change a record: it corrects times that lie in the future.
+        # Even this query can change a record: if the clock was set back, it corrects times that lie in the future.
         self._store_scores()
         return remaining
 
@@ -59,12 +66,14 @@ class PeerPenalties:
             return
         # Some reasons, such as a timeout, cost no points and are only counted.
         has_cost = proven or points_for(reason) > 0
+        # Lesser faults leave a `needed` peer at least one point short of a ban.
         needed = has_cost and self._is_needed(peer, reason)
         verdict = self._scores.penalise(self._out.now, peer, reason, needed=needed, proven=proven)
         if has_cost:
             self._out.note("fault", peer=peer.hex(), reason=reason, detail=detail, score=verdict.score)
         self._store_scores()
         # `ban` is the length in ns of a ban that this fault has started, or 0.
+        # A peer without a link needs no `drop`: the node asks `banned_for` when it connects.
         if verdict.ban and peer in self._links:
             self._out.drop(peer, reason, verdict.ban)
 

@@ -1,6 +1,10 @@
 """Durable, bounded list of the transactions that reorganisations have removed and no block has included since.
 
-It only informs payers and payees; `promised_transactions` retries the transactions. The rows are in the table outbox:
+A payment that was in a block can vanish when the chain switches branches. This list lets payer and payee see that.
+It only informs, so evicting an entry loses no transaction: retries are the job of `promised_transactions`.
+
+*Removed* and *included* always refer to the chain: a removed transaction enters this list, and an included one leaves
+it (is *forgotten*). The rows are in the table outbox:
 
     "removed/1/" | hash -> RLP [sequence, block number, block timestamp, [account, ...], transaction]
 
@@ -27,7 +31,7 @@ BYTES_MAX = 8 * MEBIBYTE
 
 
 class Removal(NamedTuple):
-    """A removed transaction, with the block that had it and the accounts whose histories listed it."""
+    """A removed transaction (`raw`), with the block that had it and the `accounts` that it involves."""
 
     # A counter that orders the removals. `number` and `timestamp` are those of the block.
     sequence: int
@@ -68,7 +72,11 @@ def _decode_row(key: bytes, value: bytes) -> Removal:
 
 
 class RemovedTransactions:
-    """The list of one node. `by_hash` is in order of removal."""
+    """The list of one node, which must call `head_moved` for every change of the head, in order.
+
+    Between calls, `by_hash` equals the stored rows, in order of `sequence`, and has no transaction of the head's
+    branch. `_bytes` is the sum of its entries' sizes.
+    """
 
     def __init__(self, chain: Chain, store: Store) -> None:
         """Load the list. Raises StoreDamaged."""
@@ -77,12 +85,13 @@ class RemovedTransactions:
         stored = sorted(_decode_row(*row) for row in store.scan(Table.OUTBOX, PREFIX, end_of(PREFIX)))
         self.by_hash = {keccak256(removal.raw): removal for removal in stored}
         self._bytes = sum(removal.size for removal in stored)
+        # The last number given out. A restart may reuse those of forgotten entries; only the order matters.
         self._sequence = stored[-1].sequence if stored else 0
         # Drop the entries that are in the chain again. A crash, or an earlier release, may have left their rows behind.
         self._update({}, [item for item in self.by_hash if chain.locate(item) is not None])
 
     def head_moved(self, moved: Reorganisation) -> list[bytes]:
-        """Record the transactions that have left the chain, and return their hashes. Forget the included ones."""
+        """Forget the included transactions, and record the removed ones. Return the latter's hashes, evicted or not."""
         if not moved.removed and not self.by_hash:
             return []
         included = [transaction.hash for transaction in moved.included]
@@ -91,6 +100,7 @@ class RemovedTransactions:
         return list(removed)
 
     def _removals(self, moved: Reorganisation, included: frozenset[bytes]) -> Iterator[tuple[bytes, Removal]]:
+        """Yield (hash, entry) for each transaction that only the old branch has. Each advances `_sequence`."""
         # `moved.removed` has the blocks that left the chain, newest first.
         for block in reversed(moved.removed):
             number, timestamp = block.header.number, block.header.timestamp
@@ -109,9 +119,11 @@ class RemovedTransactions:
         batch = Batch()
         for transaction_hash in included:
             self._forget(transaction_hash, batch)
+        # These were on the chain until now, so none is listed yet: they go to the end, and no size counts twice.
         self.by_hash |= removed
         self._bytes += sum(removal.size for removal in removed.values())
         # Go from the oldest entry on: evict until the limits hold, and then write the new entries that remain.
+        # Without new entries there is nothing to do. A new entry may be evicted too; deleting an absent row is safe.
         for transaction_hash in tuple(self.by_hash) if removed else ():
             if len(self.by_hash) > COUNT_MAX or self._bytes > BYTES_MAX:
                 self._forget(transaction_hash, batch)

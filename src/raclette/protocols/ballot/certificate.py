@@ -4,7 +4,12 @@ A certificate proves that a candidate block was elected. It holds the votes of o
 any node can recount turnout and majority (BAL-25). That needs the *register*: the voters and their weights at the
 block's parent, derived from the chain's validator registry (the *roll*).
 
-Signatures are not verified here: `claims_of` lists them as claims (signer, digest, signature) for the node to verify.
+A received certificate is proof only after three checks:
+
+- `decode_certificate` checks its form, and needs no chain state.
+- The node verifies the signatures, which `claims_of` lists as claims (signer, digest, signature).
+- `check_certificate` recounts the votes. It repeats neither of the other two.
+
 BAL-n are rules of spec/ballot.md.
 """
 
@@ -54,7 +59,11 @@ def encode_certificate(certificate: Certificate) -> bytes:
 
 
 def decode_certificate(chain_id: int, height: int, data: bytes, rounds_max: int | None = None) -> Certificate:
-    """Decode a certificate; check order, distinct signers and `rounds_max` (BAL-26). Raises InvalidCertificate."""
+    """Decode a certificate; check order, distinct signers and `rounds_max` (BAL-26). Raises InvalidCertificate.
+
+    `chain_id` and `height`, the elected block's number, are not in `data`. They enter the digests, so with wrong ones
+    the signatures fail. `rounds_max` is the highest round allowed; None allows any.
+    """
     if len(data) > CERTIFICATE_BYTES_MAX:
         raise InvalidCertificate("certificate-size", f"{len(data)} bytes, at most {CERTIFICATE_BYTES_MAX}")
     try:
@@ -105,9 +114,10 @@ def check_certificate(
 ) -> None:
     """Check that the votes elect `header` under its parent's register (BAL-26, BAL-47). Raises InvalidCertificate.
 
-    `two_phase` says that the chain votes in two phases, so that only odd rounds can elect.
+    `quorum` is the fraction that turnout must exceed. From 1/2 on it is *decisive*: the winner's own weight must exceed
+    it too. With `two_phase`, even rounds only choose a candidate, and odd rounds confirm and thereby elect it.
     """
-    votes = {vote.voter: vote for vote in certificate.votes}
+    votes = {vote.voter: vote for vote in certificate.votes}  # loses no vote: decoding refuses repeated voters
     non_members = [voter for voter in votes if voter not in register.weights]
     if non_members:
         membership = "on the roll without stake" if non_members[0] in register.unweighted else "not on the roll"
@@ -124,5 +134,6 @@ def check_certificate(
         raise InvalidCertificate("no-quorum", f"{len(votes)} of {register.size} voters elect no candidate")
     if outcome.block_hash != header.hash:
         raise InvalidCertificate("not-elected", "its votes elect another candidate")
+    # No signature covers `weight`, so only this recount keeps a peer from inflating it.
     if outcome.weight != certificate.weight:
         raise InvalidCertificate("certificate-weight", f"says {certificate.weight}, its votes give {outcome.weight}")

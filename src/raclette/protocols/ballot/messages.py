@@ -1,8 +1,13 @@
 """Messages of the ballot protocol, in which miners propose candidate blocks and stakeholders elect one.
 
+A miner sends a `Candidate`, voters answer with a `Vote`, and `Elected` announces the winner. `Ballots` and `Question`
+repair losses. `height` and `number` both mean the candidate's block number; a height may take several rounds, from 0.
+Only votes are signed. The other messages need no author: they rest on votes or proof of work, or assert nothing.
+
 Each message lists its *claims*: the (signer, digest, signature) triples that the node verifies before the engine sees
 it. A `certificate` is the encoded set of votes that elected a block, and `proof` holds the claims of those votes, which
-the decoder (`ballot.codec`) derives from it. BAL-n are rules of spec/ballot.md.
+the decoder (`ballot.codec`) derives from it, so a peer cannot make the two differ. Valid signatures do not yet prove an
+election: the engine still counts the votes. BAL-n are rules of spec/ballot.md.
 """
 
 from dataclasses import dataclass, replace
@@ -23,7 +28,10 @@ def vote_digest(chain_id: int, height: int, round_number: int, block_hash: bytes
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """One voter's vote for a candidate at (height, round). The voter is the claim's author."""
+    """One voter's vote for a candidate at (height, round). The voter is the claim's author.
+
+    The claim's digest must be the `vote_digest` of these fields. A blank vote names the candidates' parent instead.
+    """
 
     height: int
     round: int
@@ -43,7 +51,7 @@ class Vote:
 
 @dataclass(frozen=True, slots=True)
 class Ballots:
-    """Retransmitted votes of one height."""
+    """Retransmitted votes of one height. Unlike a certificate's, they need not elect anything."""
 
     votes: tuple[Vote, ...]
     kind: ClassVar[str] = "ballots"
@@ -57,7 +65,8 @@ class Ballots:
 class Candidate:
     """A mined block that stands for election, with its parent's certificate (BAL-12).
 
-    `certificate` is empty if the parent is genesis. The body travels separately; `block` is None until it is attached.
+    `certificate` and `proof` are empty if the parent is genesis, which needs no election. The body travels separately:
+    `block` is None after decoding, until the node has the body and calls `with_block`.
     """
 
     header: Header
@@ -79,7 +88,7 @@ class Candidate:
 
 @dataclass(frozen=True, slots=True)
 class Elected:
-    """Election result: a block's number, hash and certificate."""
+    """Election result. Unlike in `Candidate`, the certificate is that of the named block itself, and never empty."""
 
     number: int
     block_hash: bytes
@@ -94,7 +103,7 @@ class Elected:
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """Request for a block's certificate; answered with `Elected` or not at all."""
+    """Request for the missing certificate of an elected block's ancestor; answered with `Elected` or not at all."""
 
     number: int
     block_hash: bytes

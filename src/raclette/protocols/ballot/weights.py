@@ -1,10 +1,13 @@
 """Voter register of the ballot protocol: the nodes that vote on a block's children, and their weights.
 
-Voting version 2 weighs by stake. Version 1 weighs in bands, so that no voter has over 14.8 times another's weight. The
-bands hold the poorest 68.2, the next 27.2 and the richest 4.6 percent of the voters.
+*Stake* is an amount of the ledger's money; *weight* is what a vote counts for. A chain uses one of two conversions:
+
+- Voting version 2 (`by_stake`): weight is proportional to stake.
+- Version 1: weight depends only on the rank by stake, so that no voter has over 14.8 times another's. Three bands hold
+  the poorest 68.2, the next 27.2 and the richest 4.6 percent. Of ten voters, seven weigh 1 and three weigh 2.5.
 
 A register is derived from the members of the *roll*: the table in the chain's state that maps nodes to the accounts
-whose stake they vote with. BAL-n are rules of spec/ballot.md.
+whose stake they vote with. A *voter* is a member whose weight is above 0. BAL-n are rules of spec/ballot.md.
 """
 
 from collections.abc import Iterable, Mapping
@@ -26,7 +29,8 @@ SHARES = 10**12
 class Register:
     """BAL-1: the voters at one block, with `weights` and `accounts` by node id.
 
-    Weights are tenths, or shares of the stake if `by_stake`, and sum to `total`. `unweighted` members have no vote.
+    Both mappings have exactly the voters as keys; `unweighted` has the ids of all other members. Weights are tenths,
+    or parts of `SHARES` if `by_stake`. Compare them with their sum, `total`, which rounding may leave below `SHARES`.
     """
 
     weights: Mapping[bytes, int]
@@ -41,7 +45,10 @@ class Register:
         return len(self.weights)
 
     def has_turnout(self, voters: Iterable[bytes], quorum: Fraction) -> bool:
-        """Return whether `voters` exceed the quorum, by their number (BAL-22) or by stake (BAL-46)."""
+        """Return whether `voters` exceed the quorum, by their number (BAL-22) or by stake (BAL-46).
+
+        `voters` must be distinct; unknown ids count for nothing. The test is strict, so an empty register never passes.
+        """
         if self.by_stake:
             return quorum.is_exceeded(sum(self.weights.get(voter, 0) for voter in voters), self.total)
         return quorum.is_exceeded(sum(1 for voter in voters if voter in self.weights), self.size)
@@ -52,7 +59,7 @@ def register_of(members: Iterable[Member], *, by_stake: bool = False) -> Registe
     roll = list(members)
     if by_stake:
         return _by_stake(roll)
-    # BAL-2: by stake, ties by account. Zero stake does not count.
+    # BAL-2: poorest first, ties by account, so equal stakes may fall into different bands. Zero stake does not count.
     ranked = sorted((member for member in roll if member.stake > 0), key=lambda voter: (voter.stake, voter.account))
     weights = {member.node_id: band_weight(rank, len(ranked)) for rank, member in enumerate(ranked)}
     return Register(
@@ -66,6 +73,7 @@ def register_of(members: Iterable[Member], *, by_stake: bool = False) -> Registe
 def _by_stake(roll: list[Member]) -> Register:
     """Build a register with weights proportional to stake, so that splitting a stake gains nothing (BAL-45)."""
     total = sum(member.stake for member in roll if member.stake > 0)
+    # If `total` is 0, no member passes the filter and nothing is divided. A share that rounds down to 0 has no vote.
     shares = {member.node_id: member.stake * SHARES // total for member in roll if member.stake > 0}
     weights = {node_id: share for node_id, share in shares.items() if share}
     return Register(
@@ -79,7 +87,7 @@ def _by_stake(roll: list[Member]) -> Register:
 
 def band_weight(rank: int, count: int) -> int:
     """Return the weight in tenths of the voter at `rank` (0: poorest) of `count`; upper bands round down (BAL-3)."""
-    from_top = count - rank
+    from_top = count - rank  # 1 for the richest, so the top band is empty below 22 voters
     if from_top <= count * TOP_PERMILLE // 1000:
         return TOP_WEIGHT
     return MIDDLE_WEIGHT if from_top <= count * UPPER_PERMILLE // 1000 else LOW_WEIGHT

@@ -5,8 +5,9 @@ cannot evict a branch (HYB-5), since the proof-of-work engine refers to its bloc
 deep branch is first only checked and weighed outside the tree. HYB-n are rules of spec/hybrid.md.
 
 A branch too long to buffer is downloaded twice, as in Bitcoin Core 24 (pull request 25717, "Implement anti-DoS headers
-sync"). The first pass sums the work and notes the last hash of each `BRANCH_BYTES_MAX` span; the second adds a span to
-the tree if it ends as noted.
+sync"). A *span* is a run of blocks that ends with the one that overflows the buffer. The first pass sums the work, and
+keeps only each span's last hash. The second adds a span to the tree if it ends in that hash, which commits to all its
+ancestors. So a span that is lighter than our chain may safely enter: it is part of a branch that has proved heavier.
 """
 
 from raclette.chain.block import Block
@@ -21,7 +22,11 @@ ANCESTORS_KEPT = 64
 
 
 class Branch:
-    """One peer's staged blocks, in order. `tip` is the last one, and `work` the total work from genesis to `tip`."""
+    """One peer's staged blocks, in order. `tip` is the last one, and `work` the total work from genesis to `tip`.
+
+    For each block, the caller checks that its header is valid and extends `tip`, calls `add`, and then `take`. Skipping
+    a `take` could miss a span's end. At most one of the two lists of span ends is non-empty.
+    """
 
     __slots__ = (
         "blocks",
@@ -37,6 +42,7 @@ class Branch:
 
     def __init__(self, fork: Header, work: int) -> None:
         """Start at the tree's block `fork`, which has this cumulative `work`."""
+        # Where a second pass would start. `take` moves both up to the last block that it has released to the tree.
         self.fork = self.tip = fork
         self.fork_work = self.work = work
         # The current span. `bytes` is its size; `headers` has its headers and those just below it, by hash.
@@ -62,10 +68,11 @@ class Branch:
             self._drop_blocks()
 
     def take(self, work: int) -> list[Block] | None:
-        """Remove and return the blocks that may enter the tree, whose head has `work`.
+        """Remove and return the blocks that may enter the tree. `work` is the total of our head, not of this branch.
 
         The list is empty until the branch is heavier or, in the second pass, a span is complete. Returns None if it is
-        heavier but spans were dropped: the second pass then begins, with `tip` back at the fork.
+        heavier but spans were dropped: `tip` is then back at the fork, and the caller must download again from there.
+        The second pass ignores `work`, so it goes on even if our head has overtaken the branch meanwhile.
         """
         if self.expected_span_ends:
             if self.expected_span_ends[-1] != self.tip.hash:
@@ -86,13 +93,14 @@ class Branch:
         return taken
 
     def _drop_blocks(self) -> None:
+        """Begin a new span. The list is replaced, not cleared, since `take` may return the old one."""
         self.blocks, self.bytes = [], 0
         for block_hash in list(self.headers)[:-ANCESTORS_KEPT]:
             del self.headers[block_hash]
 
 
 class Branches:
-    """At most one branch of each peer."""
+    """At most one branch of each peer. Dropping one is safe: the tree refers to no staged block."""
 
     def __init__(self) -> None:
         self._by_peer: dict[bytes, Branch] = {}
@@ -105,7 +113,7 @@ class Branches:
         return self._by_peer.get(peer)
 
     def add(self, peer: bytes, block: Block, branch: Branch) -> Branch | None:
-        """Append a block to `branch` and assign it to `peer`. Returns None if it was evicted for lack of room."""
+        """Append a block to `branch` and make it the peer's. Return it, or None if it was evicted as the lightest."""
         branch.add(block)
         self._by_peer[peer] = branch
         if len(self._by_peer) > BRANCHES_MAX:

@@ -1,8 +1,15 @@
-"""The questions that a lemma can ask about a run. `lab/history.py` and `lab/final_blocks.py` answer them.
+"""The questions that a lemma can ask about a run. The kit's `lab/history.py` and `lab/final_blocks.py` answer them.
 
 A *lemma* is a step of a protocol's safety proof, written as a function that simulations check. It gets a `History`, and
 either a *word* (a signed message, such as a vote) or a `FinalBlock`. A *liar* is a Byzantine replica of the simulation,
 an *observer* a node without a vote, and *seats* are voting weights.
+
+The two classes answer different questions. Take four replicas with a seat each, one liar and a quorum of three:
+
+- `History` sees all honest replicas, and tells what *could* exist. Two honest votes satisfy `could_form_quorum`. It
+  does not compare the words, so pass only those that should count together.
+- `FinalBlock` sees one replica, and tells what it really *had*. `has_quorum` needs the votes of three senders, honest
+  or not, that are *equal*: they sign the same digest.
 """
 
 from abc import ABC, abstractmethod
@@ -23,8 +30,9 @@ class History(ABC):
     `start` is the header of the starting block.
     """
 
+    # Its `faults` is the most seats that may lie; the run may have fewer liars.
     committee: Committee
-    start: Header
+    start: Header  # the protocol builds its first block on this one
 
     def seats_of(self, words: Iterable[Word]) -> int:
         """Return the seats of the words' senders, without adding the liars'. Each sender counts once."""
@@ -47,6 +55,7 @@ class History(ABC):
     @abstractmethod
     def extends(self, block_hash: bytes, ancestor_hash: bytes) -> bool:
         """Return whether the first block is the second or its descendant, by the headers that `header_of` knows."""
+        # An unknown header on the way gives False, so False alone does not prove a conflict.
 
     @abstractmethod
     def header_of(self, block_hash: bytes) -> Header | None:

@@ -4,6 +4,9 @@ To define a variant of proof of work, subclass `Rule`, override some methods, an
 package (the *kit*) then runs it in the engine of `nakamoto`. A *stale* block is a mined block outside the chain; a
 later block may *reference* it, as Ethereum did with uncles. A *race* is a fork between an attacker and the honest
 miners, as explored by the search for the most profitable attack (`raclette.lab.attack`).
+
+A block's *work* is its difficulty; a branch's *weight* is whatever the rule scores it by. A `Branch` is the blocks on
+one side of a fork, oldest first. `decisions` makes all calls of a rule, and raises RuleError for a result out of range.
 """
 
 from collections.abc import Hashable, Sequence
@@ -41,7 +44,7 @@ class Rule:
     def __init__(self, parameters: Parameters) -> None:
         self.parameters = parameters
 
-    # Fork choice. These functions may read `Block.arrival`.
+    # Fork choice. Nodes may differ here, so these functions may read `Block.arrival`: when this node got the block.
 
     def weight(self, branch: Branch) -> Number:
         """Return the weight of the blocks above a fork. Default: their work."""
@@ -52,6 +55,7 @@ class Rule:
 
         A node calls it for each new block that does not extend its head; that block is the last of `theirs`.
         """
+        # Neither branch is empty. If one is longer than `decisions.RACE_MAX`, this is not called: the most work wins.
         return self.weight(ours) - self.weight(theirs)
 
     def tie(self, ours: Branch, theirs: Branch, tied: int) -> Number:
@@ -59,13 +63,14 @@ class Rule:
 
         `tied` counts the branches in this tie so far, these two included. Each node draws for itself.
         """
-        return 0
+        return 0  # Called only after `compare` gave 0. `Fraction(1, tied)` would give each branch the same chance.
 
     def references(self, parent: Block, candidates: Sequence[Block]) -> Sequence[Block]:
         """Return those `candidates` that a new block on `parent` references. Default: as many as allowed.
 
         The candidates are the valid references that this node has received: the lowest first, then by arrival.
         """
+        # This is the miner's choice. `may_reference` is what all nodes enforce, and each candidate has passed it.
         return candidates[: self.references_max]
 
     # Validity and money. All nodes must agree on these, so `Block.arrival` raises here.
@@ -75,7 +80,7 @@ class Rule:
 
         The kit has checked its work, `reference_depth`, and that the chain neither contains nor references it.
         """
-        return stale.parent is not None  # `parent` is None if that block is stale too
+        return stale.parent is not None  # the kit sets `stale.parent` only if that block is on the chain
 
     def rewards(self, block: Block) -> Sequence[tuple[Block, Number]]:
         """Return the payments of `block`: pairs of a block, whose miner is paid, and an amount in block rewards."""
@@ -83,7 +88,7 @@ class Rule:
 
     def difficulty(self, parent: Block, usual: int) -> int:
         """Return the difficulty of a block on `parent`. Default: `usual`, the result of `difficulty_rule`."""
-        return usual
+        return usual  # `difficulty_rule` is one of the `parameters`
 
     # The search for attacks.
 
@@ -93,7 +98,7 @@ class Rule:
         The search itself records the lengths of both branches, how many blocks are published, who found the last block
         and which branch honest miners follow. It treats races that agree in these and in the summary as one state.
         """
-        return None  # Everything about the race may matter.
+        return None  # Always safe, but gives the most states. A summary that omits too much gives wrong results.
 
 
 class Bitcoin(Rule):

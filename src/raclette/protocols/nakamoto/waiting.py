@@ -1,6 +1,13 @@
 """Bounded buffers for blocks that cannot be validated yet: orphans and future-dated blocks.
 
-Both evict the oldest first. Only blocks with valid work enter, so flooding them costs as much as mining.
+The engine has one `WaitingRoom` for each kind:
+
+- An *orphan* lacks its parent. `take_children` releases it when the parent has been accepted.
+- An *early* block is dated too far ahead of our clock. The engine sets a timer by `earliest`, and calls `take_until`
+  when it fires. If that block was evicted meanwhile, the call finds nothing and the timer is set for the next.
+
+Both evict the first arrival first. That is safe: the block is not marked invalid, and can be fetched again. The engine
+checks the proof of work before `put`; without the parent, it can demand only the chain's minimum difficulty.
 """
 
 from collections.abc import Iterator
@@ -14,7 +21,7 @@ ORPHANS_MAX = 64
 EARLY_MAX = 16
 # Total bytes per buffer: eight full blocks.
 WAITING_BYTES_MAX = 16 * 1024 * 1024
-# Blocks further ahead than clock skew explains are dropped; they will be announced again.
+# The engine drops an early block that would have to wait longer than this, which clock skew does not explain.
 EARLY_SECONDS_MAX = 600
 
 
@@ -34,7 +41,7 @@ class WaitingRoom:
         self._count_max = count_max
         self._bytes_max = bytes_max
         self._blocks: dict[bytes, Waiting] = {}
-        self._bytes = 0
+        self._bytes = 0  # always the sum of `_size` over `_blocks`, so remove blocks only through `take`
 
     def __len__(self) -> int:
         return len(self._blocks)
@@ -51,7 +58,10 @@ class WaitingRoom:
         return self._blocks.get(block_hash)
 
     def put(self, block: Block, peer: bytes | None) -> None:
-        """Buffer a block, evicting the oldest as needed. Ignores a block larger than the buffer."""
+        """Buffer a block, evicting the oldest as needed. Ignores a block larger than the buffer.
+
+        Such a block would evict all others and then itself. A duplicate keeps its first peer and its place in line.
+        """
         if block.hash in self._blocks or _size(block) > self._bytes_max:
             return
         self._blocks[block.hash] = Waiting(block, peer)
@@ -75,7 +85,7 @@ class WaitingRoom:
         return self._take_all([key for key, value in self._blocks.items() if value.block.header.timestamp <= timestamp])
 
     def earliest(self) -> int | None:
-        """Return the lowest buffered timestamp (s)."""
+        """Return the lowest header timestamp (s), which need not be the first arrival's; None if the room is empty."""
         return min((waiting.block.header.timestamp for waiting in self._blocks.values()), default=None)
 
     def _take_all(self, hashes: list[bytes]) -> list[Waiting]:

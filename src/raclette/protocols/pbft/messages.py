@@ -1,8 +1,14 @@
 """PBFT message types, all immutable. codec.py encodes them, and spec/pbft.md has the protocol's rules.
 
+A *view* is the reign of one leader, the *primary*, and spans many heights (block numbers). The primary proposes a block
+in a `PrePrepare`. A quorum of `Prepare`s for it is a *prepared certificate*, and a quorum of `Commit`s makes it final,
+which `Committed` announces. A quorum of `CheckpointVote`s makes a checkpoint *stable*, so that older votes can be
+dropped. `ViewChange` and `NewView` replace the primary, and `Status` recovers lost messages.
+
 A `Claim` is a signature with its author and digest. The node verifies all `claims()` of a message before the engine
 sees it. The field `claim` is the author's own signature; `proof` has that one and all nested ones. `sender` is the
-author's replica number, not the delivering peer.
+author's replica number, not the delivering peer. These classes check nothing: whoever builds a message must keep
+`claim` and `proof` in step with its other fields, as the codec does.
 """
 
 from dataclasses import dataclass, field
@@ -18,7 +24,7 @@ from raclette.protocols.pbft.statement import Statement
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """One replica's vote: the fields of a `Statement`, in its order, then the author and its signature."""
+    """Base of the two *phases*, PREPARE and COMMIT. The first three fields are those of `Statement`, in its order."""
 
     view: int
     height: int
@@ -30,7 +36,7 @@ class Vote:
     kind: ClassVar[str] = "vote"
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "signed", (self.sender, self.claim.signature))
+        object.__setattr__(self, "signed", (self.sender, self.claim.signature))  # the class is frozen
 
     @property
     def statement(self) -> Statement:
@@ -58,7 +64,10 @@ class Commit(Vote):
 
 @dataclass(frozen=True, slots=True)
 class PrePrepare:
-    """PRE-PREPARE: the primary's PREPARE with the proposed block attached."""
+    """PRE-PREPARE: the primary's PREPARE with the proposed block attached.
+
+    `claim` is that PREPARE's signature. It also binds the block: it signs the header's hash, which commits to the body.
+    """
 
     view: int
     header: Header
@@ -79,7 +88,7 @@ class PrePrepare:
 
     def with_block(self, block: Block) -> "PrePrepare":
         """Return a copy with the block body attached."""
-        return type(self)(self.view, self.header, self.sender, self.claim, block)
+        return type(self)(self.view, self.header, self.sender, self.claim, block)  # unchecked: it must match `header`
 
     @property
     def vote(self) -> Prepare:
@@ -143,7 +152,7 @@ class NewView:
 
 @dataclass(frozen=True, slots=True)
 class Committed(Decided):
-    """Announcement of a final block. `Decided` supplies the header and the certificate, a quorum of COMMITs."""
+    """Proof that a block is final, not a vote. `Decided` supplies header and certificate, a quorum of COMMITs."""
 
     kind: ClassVar[str] = "committed"
 
@@ -153,9 +162,10 @@ class Status:
     """STATUS: unsigned progress report to direct peers, which answer with what the sender lacks."""
 
     view: int
-    # False while the sender still waits to enter `view`.
+    # False during a view change: the sender has left the earlier views, but still waits to enter `view`.
     active: bool
     # Heights of the sender's last final block, of the last block it accepted in the view, and of its low watermark.
+    # It has dropped the votes up to `low`, normally its stable checkpoint, and votes only in a window above that.
     final: int
     tip: int
     low: int

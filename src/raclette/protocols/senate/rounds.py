@@ -18,7 +18,18 @@ from raclette.protocols.senate.messages import Justification, Lock, RoundChange,
 
 
 class Rounds:
-    """Collector of TIMEOUTs that builds and checks justifications."""
+    """Collector of TIMEOUTs that builds and checks justifications.
+
+    The engine passes only messages of the current height, with verified signatures. After each event it calls
+    `join_timeouts` and then `advance`, so that our own TIMEOUT can complete a quorum.
+
+    `work.round` is `work.record.round`, and never falls. `work.justification` is for exactly that round, or None, as
+    in round 0. Three methods move to a later round, all through `_enter`:
+
+    - `begin` has a justification, stores it and restarts the timers.
+    - `resume` has the stored one, and leaves the timers to the engine's start-up.
+    - `time_out` has none. That is safe, since it gives up the round at once and so never votes in it.
+    """
 
     def __init__(self, core: Core, on_begin: Callable[[], None]) -> None:
         self.core = core
@@ -37,6 +48,7 @@ class Rounds:
         if round_number > record.round:
             self._enter(round_number)
         record.is_over = True
+        # Store first, so that a restart cannot make us vote in a round whose TIMEOUT peers have seen.
         core.persist_votes()
         self.broadcast_timeout()
         return True
@@ -49,9 +61,9 @@ class Rounds:
         core.broadcast(timeout)
 
     def on_timeout(self, peer: bytes, timeout: Timeout) -> None:
-        """Record a TIMEOUT if it is its author's latest."""
+        """Keep each senator's TIMEOUT of the highest round. `peer` delivered it; `timeout.sender` is its author."""
         core, work = self.core, self.core.work
-        if timeout.sender == core.me:
+        if timeout.sender == core.me:  # `broadcast_timeout` records our own
             return
         if timeout.sender not in work.senate.weights:
             core.accuse(timeout.sender, "no-seat")
@@ -99,6 +111,8 @@ class Rounds:
         core, work = self.core, self.core.work
         if not core.seats:
             return False
+        # A TIMEOUT also gives up all earlier rounds, so seats add up from the highest round down. `time_out` ignores a
+        # round that we have left. Only senators get into `work.timeouts`, so each sender has a weight.
         timed_out_seats = 0
         for timeout in sorted(work.timeouts.values(), key=lambda timeout: timeout.round, reverse=True):
             timed_out_seats += work.senate.weights[timeout.sender]
@@ -109,6 +123,7 @@ class Rounds:
     def advance(self) -> bool:
         """Begin the next round on a quorum of TIMEOUTs, and return whether one began (SENATE-34)."""
         work = self.core.work
+        # Unlike in `join_timeouts`, rounds do not add up: a justification needs TIMEOUTs of one and the same round.
         seats_by_round: dict[int, int] = {}
         for timeout in work.timeouts.values():
             seats_by_round[timeout.round] = seats_by_round.get(timeout.round, 0) + work.senate.weights[timeout.sender]
@@ -124,7 +139,7 @@ class Rounds:
         return True
 
     def begin(self, round_number: int, justification: Justification) -> None:
-        """Enter a round that is proven to exist."""
+        """Enter a justified round. It must be above the current one, whose record of votes would else be erased."""
         work = self.core.work
         self._enter(round_number)
         work.justification = justification
@@ -136,6 +151,8 @@ class Rounds:
     def resume(self, justification: Justification) -> None:
         """Re-enter the round of the stored justification after a restart (SENATE-34)."""
         work = self.core.work
+        # The engine restores the voting record first. That is stored separately, so it may be behind the justification
+        # (nothing signed in the round yet), level (its votes must stay), or ahead (`time_out` in a later round).
         if justification.round > work.round:
             self._enter(justification.round)
         if justification.round == work.round:
@@ -145,6 +162,7 @@ class Rounds:
         """Move to a round and clear the state of the previous one. The lock is kept."""
         work = self.core.work
         record = work.record
+        # `prepared` and `proposed` are the hashes of the blocks that we have signed for in the round; b"" means none.
         record.round, record.is_over, record.prepared, record.proposed = round_number, False, b"", b""
         work.proposal = None
         work.justification = None

@@ -3,9 +3,16 @@
 A finalization also covers all ancestors, since every chain that is later notarized contains them.
 
 An *iteration* is one leader's turn, and a block is *notarized* by a quorum of first-phase votes. A *finalization* is a
-quorum of the second-phase votes, FINALIZE. An ancestor's stored certificate is that quorum plus the headers up to the
-block that it names, the proof's `top`. `core.promises` is this replica's voting record, `core.wanted` its open block
-requests, and `core.me` its number, or None on an observer. SIM-n are rules of spec/simplex.md.
+quorum of the second-phase votes, FINALIZE. It has three forms here, all with signatures that are already verified:
+
+- A `Certificate` is the votes alone, with the iteration and hash of the block that they name.
+- A `FinalityProof` applies them to that block (`top`) or an ancestor. If they name block 7, the proof for block 5 has
+  the headers 6 and 7 as `descendants`.
+- A `certificate` of type bytes is an encoded `FinalityProof`, as stored and sent with a block; b"" means none.
+
+`core.promises` is this replica's voting record, which also holds `core.iteration`. That stays above
+`core.final_iteration`, the iteration of the last final header, `core.final`. `core.wanted` has the open block requests,
+and `core.me` is this replica's number, or None on an observer. SIM-n are rules of spec/simplex.md.
 """
 
 from raclette.chain.block import Block
@@ -24,7 +31,7 @@ class Finality:
 
     def __init__(self, core: Core) -> None:
         self.core = core
-        # The highest finalization whose block is missing.
+        # The highest finalization above `core.final` whose block is missing. One suffices: it covers the lower ones.
         self.missing: Certificate | None = None
         # The number of certificates that conflicted with the final chain. It stays zero within the fault tolerance.
         self.conflicts = 0
@@ -82,6 +89,7 @@ class Finality:
             self._finalize_one(ancestor, (*path[index + 1 :], *proof.descendants), proof)
         core.final, core.final_iteration = header, core.iteration_of(header)
         # A proposal on this block carries `final_proof`, so that must name the block itself and not a descendant.
+        # None is safe: the proposal then goes without it. A proof without descendants has this very object as `top`.
         core.final_proof = proof.certificate if proof.top is header else None
         for ancestor in path:
             core.wanted.pop(ancestor.hash, None)
@@ -114,7 +122,8 @@ class Finality:
         """Jump to `iteration`, since a final block ends all iterations up to its own (SIM-24)."""
         core = self.core
         record = core.promises
-        # The new iteration has no votes yet. The record keeps the latest FINALIZE.
+        # `iteration` must be above the current one. We have then not voted in it, and never return to the old one, so
+        # clearing the votes cannot make us vote twice. The record keeps the latest FINALIZE.
         core.promises = Promises(
             iteration,
             voted=b"",
@@ -131,10 +140,12 @@ class Finality:
         certificate = b""
         if len(descendants) <= core.descendants_max:
             certificate = core.codec.encode_finality(proof.votes, descendants)
+        # `Adopt` makes the block the head, and `Finalize` makes that irreversible. A block without a certificate is
+        # still final, and sync proves it by a descendant's.
         core.emit(Adopt(header.hash), Finalize(header.hash, certificate))
         top = descendants[-1] if descendants else header
         if core.me is not None and core.committee.leader(core.iteration_of(top)) == core.me and certificate:
-            # SIM-48: the leader of the deciding block announces it to observers.
+            # SIM-48: the leader that proposed `top` announces each of the newly final blocks to observers.
             digest = core.committee.digest(Phase.FINALIZED, core.iteration_of(top), top.hash)
             claims = core.committee.claims(digest, proof.votes)
             core.emit(Publish(Finalized(header, certificate, claims, core.chain.block(header.hash))))
