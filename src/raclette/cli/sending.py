@@ -9,12 +9,15 @@ An *outcome* is the dictionary that --json prints. Besides `hash` and `nonce`, i
 - `block`, `succeeded`: the transaction is in this block, with this result. A command may add a failure's `reason`.
 - `waits`: the wait ended without a block; the value says why. If there was no wait, `block` and `waits` are absent.
 - `unanswered`: the node stopped answering during the wait.
-- `halted`: present if the node makes no progress or may be behind; true if it reports a halt.
-- `sent_before`: an earlier run of the command sent the transaction, and this run found it in a block.
+- `halted`: true if the node reports that the chain has halted; false if the node is stalled or may be behind, while the
+  chain may be going on; absent if it reports neither, or was not asked.
+- `sent_before`: an earlier run of the command sent the transaction, and this run found it already in a block. It is
+  true or absent; a transaction that this run had to wait for lacks it.
 - `id`: the value of --id.
 
-A node may report that it cannot tell whether it is up to date. `command_horizon().doubted` keeps this *doubt* for a
-warning at the command's end. `is_outdated` cancels the warning: the doubt has ended, or the transaction is in a block.
+A node's *horizon* is the range of blocks that it has, with any *doubt* that it is up to date. `command_horizon()` keeps
+such a horizon in `doubted`, for a warning at the command's end. `is_outdated` describes the doubt, not the node: it has
+ended, or the transaction is in a block. A command that succeeds then omits the warning.
 """
 
 import asyncio
@@ -122,7 +125,7 @@ class Sender:
         folder = Wallet(self.wallet).folder
         pins = Pins(folder)  # the chains that the wallet trusts
         # Once a node at a new URL accepts a transaction, the wallet expects the same chain there: see `destination`.
-        # For a wallet without pins, `accept_chain` has seen to that before signing.
+        # For a wallet without pins, `keystores.signing_key` has already seen to that, by calling `accept_chain`.
         may_remember = not self.is_chain_given and not pins.is_empty
         should_remember = may_remember and await is_new_destination(client, pins)
 
@@ -142,7 +145,8 @@ class Sender:
                     [partial(_run_step, client, key.address, step) for step in steps],
                     outcome,
                     again=self.again,
-                    # In a script, repeating an old command whose transactions are all in blocks sends new ones.
+                    # A script may run an equal command for next month's rent. So without --id it pays again if the
+                    # last attempt is older than `send_records.RETRIES_S` and has all its transactions in blocks.
                     may_be_new=not prompts.is_terminal(),
                     refuses_pending=asks,
                 )
@@ -151,6 +155,7 @@ class Sender:
 
                 # The --id was used for other contents. This raises Refused, unless that payment has succeeded and
                 # differs only in that a recovery of a lost key has since given the payer or payee a new address.
+                # In that case it returns the earlier outcomes, each with the key "sent_before".
                 results = await sent_before(client, request, taken, len(steps))
             except (RpcError, Refused, Unreachable):
                 if len(steps) > 1 and (count := len(record.transactions)):

@@ -470,8 +470,8 @@ def _write_config(
     source_as_peer = () if source.is_tracker else (source.node,)
     peers = _reachable((*source_as_peer, *source.first.peers), is_here=is_here)
     tracker, listen = _find_tracker(source)
-    # On a sample chain that is open to other machines, the node gets a faucet, which funds new users from a sample
-    # account. `genesis` comes from the database and omits the initial accounts, so the file is read again.
+    # On a sample chain that is open to other machines and lets anyone pay, the node gets a faucet, which funds new
+    # users from a sample account. `genesis`, from the database, omits the initial accounts, so the file is read again.
     is_open_sample = genesis.extra_data == SAMPLE_MARK and not is_loopback(listen)
     payer = sample_payer(read_genesis(draft / GENESIS), owner.address) if is_open_sample else None
     if payer is not None:

@@ -18,6 +18,8 @@ until one of these things happens:
 program has passed to `connect`. For that, `Deliveries` records the height up to which each peer has this node's chain.
 
 The node reports to the methods under "Events", and calls `resolve_contests`. `node.out` has its clock, timers and log.
+A *promise* is the node's stored copy of a transaction, which it keeps trying even after a restart. The numbered rules
+are in spec/nakamoto.md (NAK) and spec/repetition.md (REP).
 """
 
 from collections.abc import Iterable, Iterator
@@ -81,7 +83,14 @@ class Fate(Enum):
 
 @dataclass
 class _Contest:
-    """A dropped value whose fate is still open."""
+    """A dropped value whose fate is still open.
+
+    It starts out waiting for peers, until `end`. If its resubmission then fails while older entries are pending, it
+    waits for a block (`end` is None), and gets a new `end` once those entries or all links are gone. In either state,
+    `revive` ends it as pending or mined, and `_mark_lost` as lost.
+
+    `began` and `end` are not comparable: the mempool's clock falls behind while the node is isolated or suspended.
+    """
 
     transaction: Transaction
     why: str  # the reason for the drop, which the program is told if the value is lost
@@ -136,7 +145,13 @@ class Fates:
         return Fate.LOST if tx_hash in self._lost.reasons else Fate.UNKNOWN
 
     def outcome(self, answer: Answer) -> Answer:
-        """Return the present answer for the transaction or block of an earlier one."""
+        """Return the present answer for the transaction or block of an earlier one.
+
+        - ACCEPTED: the transaction is mined, or the node has the block that it had accepted.
+        - `answer` itself: it was a refusal, and the value is lost or unknown.
+        - INVALID: the value is lost; or, on a ledger other than `Data`, invalid in the head's state.
+        - `Undecided`: all other cases, whether the value is pending, contested or unknown.
+        """
         node, tx_hash = self.node, bytes(answer.hash)
         fate = self.fate(tx_hash)
         was_accepted = bool(answer)
@@ -252,7 +267,10 @@ class Fates:
             self._mark_lost(transaction.hash)
 
     def revive(self, transactions: Iterable[Transaction]) -> None:
-        """Note that these transactions are pending or mined, even if they were dropped before."""
+        """Note that these transactions are pending or mined, even if they were dropped before.
+
+        The node's `submit_many` calls this, so `_resubmit` can end a contest in the middle of `resolve_contests`.
+        """
         for transaction in transactions:
             self._contested.pop(transaction.hash, None)
             self._lost.forget(transaction.hash)
@@ -297,7 +315,8 @@ class Fates:
         for contest in list(self._contested.values()):
             if contest.transaction.hash in self._contested:  # a resubmission in this loop may have called `revive`
                 self._check_timeout(contest)
-        # Wake the node when the next contest expires.
+        # Wake the node when the next contest expires. OWNER routes the timer to the node's `Extension`, whose
+        # `end_turn` calls this method again.
         if ends := [contest.end for contest in self._contested.values() if contest.end is not None]:
             node.out.set_timer(OWNER, "contest", max(0, min(ends) - node.out.now))
         return len(self._resubmitted) > resubmitted_before

@@ -75,7 +75,7 @@ def measured_row(
     origin: Origin = "formula",
     source: str = "",
 ) -> Row:
-    """Compare a simulated revenue with a published one, or with one that the search has computed."""
+    """Compare a simulated revenue with the `published` one and the search's `computed` one; each given must agree."""
     share, error = measured
     return compare(
         quantity,
@@ -84,7 +84,7 @@ def measured_row(
         share_interval(share, error, blocks),
         published=published,
         closed_form=computed,
-        tolerance=max(sampling_tolerance(error), binomial_tolerance(share, blocks)),
+        tolerance=max(sampling_tolerance(error), binomial_tolerance(share, blocks)),  # sigma: binomial standard error
         grounds=describe_tolerance(error, f"{BATCHES} batches") + ", at least 4 sigma of the blocks",
         trials=blocks,
         seed=seed,
@@ -104,7 +104,7 @@ def executed_row(
 def computed_row(
     quantity: str, at: Mapping[str, Number], value: float, printed: ReferenceValue | None, seed: int
 ) -> Row:
-    """Compare a computed value with a published one, within the tolerance that is recorded beside that."""
+    """Compare a computed value with a published one, within `printed`'s tolerance and rounding; sampling adds 0.0."""
     return compare(
         quantity, at, value, (value, value), published=printed, tolerance=0.0, grounds="", trials=0, seed=seed
     )

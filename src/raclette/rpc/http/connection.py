@@ -146,7 +146,7 @@ class Connection(asyncio.Protocol):
         self._transport.writelines(pieces)
 
     def bytes_delivered(self) -> int:
-        """Return how many bytes the client's TCP has acknowledged: those that neither asyncio nor the kernel holds."""
+        """Return how many bytes the client's TCP has acknowledged; on Windows, how many the kernel has taken."""
         socket = self._transport.get_extra_info("socket")
         in_kernel = 0 if socket is None else unacknowledged_bytes(socket)
         return self._bytes_written - self._transport.get_write_buffer_size() - in_kernel

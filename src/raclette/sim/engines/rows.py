@@ -7,7 +7,7 @@ known in advance. For a threshold of 67, one event at the 67th time, a *wake*, h
 A *ballot* (`VoteInfo`) describes a vote: `place` is its phase, view and height, and `acts_at` its thresholds. A *row*
 holds all receivers' votes of one place. They support one value; on a conflict, `fast_delivery` stops using the row.
 A vote in a row is three integers: its arrival time (ns), an *order* that breaks ties, and a *tag*, which is its
-author's index with the flags of `compiled.VoteTable`.
+author's index among all nodes, with the flags ALONE (a separate event delivers it) and OWN (the receiver's own vote).
 
 A row `is_closed` at a node once the ballot's height `useless_from` is final there, or once `spent_from` is final and
 the last threshold was reached. That is only a test: the row stays allocated until the caller calls `close`.
@@ -67,8 +67,8 @@ class RowPool:
             contents=np.zeros((count, nodes), dtype=np.int64),  # the hash of each author's vote
             spoke=np.zeros((count, nodes), dtype=np.int64),  # whether each author has voted
             limits=np.zeros((count, 2), dtype=np.int64),  # `useless_from` and `spent_from`
-            listeners=np.zeros(nodes, dtype=np.int64),  # whether any vote was sent by or to each node
-            again=np.zeros((3 * nodes, 4), dtype=np.int64),  # output buffer of `compiled.insert_broadcast`
+            listeners=np.zeros(nodes, dtype=np.int64),  # a flag for each node: whether any vote was sent by or to it
+            again=np.zeros((3 * nodes, 4), dtype=np.int64),  # surplus copies of a vote, from `insert_broadcast`
             authors=np.zeros(authors, dtype=np.int64),
         )
         # `take` writes the authors of its votes here. A memoryview is much cheaper to slice than the array.
@@ -140,7 +140,7 @@ class RowPool:
         return bool(compiled.is_closed(self.table, row.index, node, final_height, row.thresholds))
 
     def is_closed_everywhere(self, row: Row, lowest_final: int, listeners: IntArray) -> bool:
-        """Return whether the row is closed at all the nodes in `listeners`, given their lowest final height."""
+        """Return whether the row is closed at all `listeners` (indices, not flags), given their lowest final height."""
         ballot = row.ballot
         if ballot.useless_from <= lowest_final:
             return True
