@@ -216,7 +216,7 @@ class PollModel(Accounts):
         if kind == REVEAL:
             choice, salt = rest
             return bool(choice < 2**32 and len(salt) == 66)
-        return kind == ENROL or rest[0] < 2**32  # a vote's choice, like a reveal's, must fit four bytes
+        return kind == ENROL or bool(rest[0] < 2**32)  # a vote's choice, like a reveal's, must fit four bytes
 
     def _obstacle(self, order: Order) -> str | None:
         """Return why the order fails in the current block, or None."""
