@@ -212,5 +212,5 @@ def test_transaction_refused_after_losing_a_race_is_no_violation(here: Path) -> 
 def test_ledger_exam_reports_a_refusal_caused_by_a_bug(here: Path) -> None:
     """With a float, for example, every replica refuses the transaction, so no other check fails."""
     (here / "race.py").write_text(RACE.replace("WHO", "0.5"))
-    with pytest.raises(InvariantBroken, match=r"but got take: ConfigError: the cup is 0\.5; use an integer"):
+    with pytest.raises(InvariantBroken, match=r"but got take: ConfigError: the cup is 0\.5; accepted: integers"):
         examine("race")

@@ -194,7 +194,9 @@ def test_genesis_reports_each_value_without_canonical_json() -> None:
     alloc = {f"0x{index:040x}": {"balance": value} for index, value in enumerate((math.nan, 1e18, Decimal(5), "1e18"))}
     mistakes = ErrorCollector()
     genesis = Genesis.examine(written(alloc=alloc), mistakes)
-    for index, said in enumerate(("nan; use an integer", "1e[+]18; use an integer", r"Decimal\('5'\), which JSON")):
+    for index, said in enumerate(
+        ("nan; accepted: integers", "1e[+]18; accepted: integers", r"Decimal\('5'\), which JSON")
+    ):
         assert re.search(rf"alloc\.0x0*{index}\.balance is {said}", str(mistakes.error()))
     assert list(genesis.alloc) == [f"0x{3:040x}"]  # left for the ledger to refuse
 

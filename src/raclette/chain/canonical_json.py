@@ -51,6 +51,7 @@ def _errors_in(value: Any, path: str, depth: int) -> Iterator[str]:
         for index, part in enumerate(value):
             yield from _errors_in(part, f"{path}[{index}]", depth - 1)
     elif isinstance(value, float):
-        yield f"{path} is {value!r}; use an integer, or write a fraction as a string or ratio"
+        # Keep the wording of these errors: a user's ledger can catch one and store it, so all releases must agree.
+        yield f"{path} is {value!r}; accepted: integers (write fractions as strings or ratios)"
     elif value is not None and not isinstance(value, (str, int)):
-        yield f"{path} is {value!r:.60}, which JSON cannot hold; accepted: text, an integer, true, false, null"
+        yield f"{path} is {value!r:.60}, which JSON does not have; accepted: text, an integer, true, false, null"

@@ -328,4 +328,4 @@ def _address_argument(argument: Any) -> bytes:
     try:
         return parse_address(argument)
     except (DecodeError, AttributeError, TypeError) as error:
-        raise Misuse(f"an address must be 20 bytes or hex text: {error}") from None
+        raise Misuse(f"an address is 20 bytes or hex text: {error}") from None
