@@ -104,7 +104,7 @@ def test_only_the_restored_node_stops_signing_although_others_lose_power(protoco
 def test_config_refuses_a_renewal_before_its_loss_and_a_backup_of_no_node():
     with pytest.raises(ConfigError, match=r"changes\[0\].renew: node 3 has not lost its voting record"):
         replace(RESTORED, changes=(ValidatorChange(SECOND, renew=(3,)),)).validate()
-    with pytest.raises(ConfigError, match="source 4; accepted are 0 to 3"):
+    with pytest.raises(ConfigError, match="source 4, which is not a node of this run; accepted are 0 to 3"):
         replace(RESTORED, faults=(Restore(SECOND, 3, SECOND, source=4),)).validate()
 
 
