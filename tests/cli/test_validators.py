@@ -384,10 +384,12 @@ def test_old_nodes_are_named_get_no_approvals_and_are_disconnected(pair):
 
 @pytest.mark.slow
 def test_node_stops_at_unknown_rules_and_says_what_to_install(pair):
-    assert "rules 99 would stop this node" in refusal(pair, 0, 5, "change", "--rules", "99", "--yes")
+    assert "version 99 of the chain's rules, which would stop this node" in refusal(
+        pair, 0, 5, "change", "--rules", "99", "--yes"
+    )
     pair.approve_rules(99, 0)
     assert "rules: 99, was 1" in pair.run(0).out
-    assert "rules 99 would stop this node" in refusal(pair, 1, 5, "approve")
+    assert "version 99 of the chain's rules, which would stop this node" in refusal(pair, 1, 5, "approve")
     pair.approve_rules(99, 1)
     pair.await_term(1)
     assert "install a newer release" in pair.run(0, "--json").json["stopped"]

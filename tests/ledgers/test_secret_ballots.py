@@ -98,7 +98,7 @@ def test_holder_of_the_link_cannot_replay_or_overwrite_a_ballot(ledger: str) -> 
     hall.do(link, first)
     hall.vote(0, [1])
     assert hall.refusal(link, withheld._replace(nonce=2)) == "bad-proof"
-    with pytest.raises(Refused, match="for nonce 0, not 2"):
+    with pytest.raises(Refused, match="for nonce 0, but its transaction has 2"):
         hall.ledger.decode(sign_action(link, chain_id=hall.chain_id, nonce=2, action=withheld))
     assert hall.refusal(link, first) == "nonce-too-low"
     assert hall.refusal(link, bound(hall, first, link.address, 2, own=0)) == "duplicate-ballot"

@@ -69,7 +69,7 @@ def test_genesis_for_proofs_crosses_the_slowest_link(tmp_path):
 
 @pytest.mark.parametrize(("rate", "seconds"), [(SLOWEST // 2, 60), (0, 30)])
 def test_trickling_or_silent_node_is_given_up(tmp_path, rate, seconds):
-    said = "fell 30 s behind .* `raclette wallet pin --genesis FILE`"
+    said = "30 s late even at .* `raclette wallet pin --genesis FILE`"
     assert seconds_until(Unreachable, said, fetch_genesis(tmp_path, rate)) == pytest.approx(seconds, abs=1)
 
 

@@ -227,7 +227,7 @@ async def _running(folder: Path, sections: dict[str, Any], port: int = 0) -> Asy
     folder.mkdir(exist_ok=True)
     # The key of zeros is a placeholder that never reaches the process.
     node = LocalNode(folder.name, folder, bytes(32), "127.0.0.1")
-    node.forks = False  # use a new interpreter, not os.fork: an operator's start includes the imports
+    node.forks = False  # use a new interpreter, not a forked one: an operator's start includes the imports
     network = sections.get("network", {}) | {"listen": f"127.0.0.1:{port}"}
     write_toml(folder / "node.toml", sections | {"network": network, "rpc": {"listen": f"127.0.0.1:{node.rpc_port}"}})
     try:

@@ -18,7 +18,7 @@ KIND = LiarKind(
     "withholds and publishes its blocks as a policy from `raclette lab attack` says",
     _make,
     suits=is_proof_of_work,
-    files={"file": "the policy file that `raclette lab attack --save` wrote"},
+    files={"file": "the policy file that `raclette lab attack --save FILE` wrote"},
     drawn=False,  # the hunt never picks it at random
 )
 """All nodes with this lie are one pool."""
