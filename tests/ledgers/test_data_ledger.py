@@ -62,7 +62,7 @@ def test_past_is_a_sequence_and_filters_by_author() -> None:
     assert [one["data"] for one in ledger.query("by", [checksum_address(BOB.address)], state)] == ["0x32"]
     with pytest.raises(Misuse, match="no query 'by' with 2"):
         ledger.query("by", [ALICE.address, 1], state)
-    with pytest.raises(Misuse, match="an address must be"):
+    with pytest.raises(Misuse, match="an address is 20 bytes"):
         ledger.query("by", [5], state)
 
 
