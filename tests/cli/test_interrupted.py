@@ -7,6 +7,7 @@ import signal
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -109,3 +110,11 @@ def test_interrupted_experiment_reports_its_progress(shell: Shell, monkeypatch: 
     monkeypatch.setattr("raclette.lab.experiments.find", lambda name: found)
     outcome = shell("lab", "run", "pbft-messages")
     assert (outcome.code, outcome.err) == (130, "interrupted: 50 % of pbft-messages were done\n")
+
+
+@pytest.mark.parametrize(("ended", "verdict"), [([], "unjudged"), (["pass"], "unjudged"), (["pass", "fail"], "fail")])
+def test_interrupted_lab_all_does_not_pass(shell, ended, verdict):
+    documents = [{"id": "pbft-messages", "verdict": one} for one in ended]
+    with patch("raclette.cli.laboratory.lab._run_experiment", side_effect=[*documents, KeyboardInterrupt]):
+        outcome = shell("lab", "all", "--json")
+    assert (outcome.code, json.loads(outcome.out)) == (130, {"verdict": verdict, "experiments": documents})

@@ -104,7 +104,8 @@ def all_(quick: Quick = False, seed: Seed = 1, out: Out = None, json: bool = Jso
         all_finished = False  # still report the experiments that have ended
     failed = [document["id"] for document in documents if document["verdict"] == "fail"]
     if json:
-        print_json({"verdict": "fail" if failed else "pass", "experiments": documents})
+        unless_failed = "pass" if all_finished else "unjudged"
+        print_json({"verdict": "fail" if failed else unless_failed, "experiments": documents})
     else:
         print_table("", ("experiment", "rows", "verdict"), ((d["id"], len(d["rows"]), d["verdict"]) for d in documents))
     # `interrupted` and `fail` both exit, so the exit code of an interruption takes precedence.
