@@ -46,6 +46,13 @@ def server(tmp_path):
         yield Server(tmp_path / "network", proxy, running)
 
 
+def text_with_losses(member):
+    """Return the wallet's text once it can show losses. It fetches the code of their banners after its first screen."""
+    importer = "performance.getEntriesByType('resource').find(({name}) => name.endsWith('/lazy-tabs.js')).name"
+    member.ask(f"import(new URL('lost-list.js', {importer})).then(() => new Promise(done => setTimeout(done)))")
+    return member.text()
+
+
 def saved_losses(member):
     member.use("Show", "Lost transactions")
     member.use("Save as CSV")
@@ -103,7 +110,7 @@ def test_payer_and_payee_keep_lost_payments_until_they_dismiss_them(server, tmp_
         shop.tab = earlier_tab
         eventually(lambda: "of this account" not in shop.text(), "the dismissal in the other tab")
         visit(shop, server.page, "@shop")
-        assert "of this account" not in shop.text()
+        assert "of this account" not in text_with_losses(shop)
 
         visit(maria, second, "Welcome to")
         maria.enter({"Name": "maria"}, "Unlock")
@@ -128,7 +135,7 @@ def test_history_of_format_1_names_only_what_a_current_node_should_have(server, 
         def text_with(**claims):
             server.proxy.changes["page_activity"] = lambda page: page and page | claims
             visit(member, server.page, "@maria")
-            return member.text()
+            return text_with_losses(member)
 
         store()
         assert "has lost" not in text_with(first=950)
