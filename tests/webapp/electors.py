@@ -176,6 +176,8 @@ def close_and_decrypt(browser, office, trustees, patience=120):
     browser.visit(trustees[0].link, "Voting has ended", "Closed early Yes")
     browser.look("trustee-decrypt")
     browser.use("Check ballots and decrypt")
+    # The tabs share their storage, so this decryption would hide the next trustee's form until it is final.
+    eventually(lambda: "You have decrypted your part" in browser.text(), "the first part", seconds=patience, every=0.25)
     browser.tab = trustees[2].tab
     browser.visit(trustees[2].link.partition("#")[0], "Enter your secret")
     browser.look("trustee-enter")
