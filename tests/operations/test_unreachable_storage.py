@@ -28,10 +28,10 @@ def waits(monkeypatch):
 
 
 @pytest.mark.parametrize("first_contact", [Repository.open_or_create, Repository.listing, Repository.locks])
-def test_first_contact_names_the_cause_within_half_a_minute(waits, first_contact):
-    with pytest.raises(StoreRefused, match=r"no answer within 20 s.*connection refused") as refusal:
+def test_first_contact_names_the_cause_within_a_minute(waits, first_contact):
+    with pytest.raises(StoreRefused, match=r"no answer within 60 s.*connection refused") as refusal:
         first_contact(Repository(ADDRESS, "password"))
-    assert waits == [20]
+    assert waits == [60]
     assert "secret" not in str(refusal.value)
 
 

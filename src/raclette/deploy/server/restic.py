@@ -47,7 +47,8 @@ _URL_PASSWORD = re.compile(r"(://[^/:@\s]*:)[^/\s]*@")  # "://USER:PASSWORD@"; g
 _REASON_LINES = 4  # how many of restic's last error lines a message quotes
 # Timeout of the small requests with which every task begins. restic 0.18 and later would silently retry an unreachable
 # storage for 15 minutes. Transfers have no limit, since they may be large and the link slow.
-_CONTACT_SECONDS = 20
+# The time includes the login and restic's key derivation, which can take over 20 s on a slow, busy server.
+_CONTACT_SECONDS = 60
 # restic's only sign that the storage has failed to list the snapshots: it prints none, and exits with 0.
 _NOT_LISTED = "could not load snapshots:"
 _LOCKED = (
