@@ -2,6 +2,7 @@
 
 import json
 from contextlib import contextmanager
+from unittest.mock import Mock
 
 import httpx
 import pytest
@@ -33,12 +34,12 @@ def report(proxy, horizon=None, **fields):
 
 @pytest.fixture
 def port():
-    """Return a function that calls a method on the page's port of a node with some health."""
+    """Return a function that calls a method on the page's port of a node with some health, or a mock of it."""
     backend = FakeBackend()
     with contextmanager(serve)(backend=backend, methods=page_methods(b"")) as world:
 
         def call(health, method, *parameters):
-            backend.host_info = lambda: health
+            backend.host_info = health if callable(health) else lambda: health
             request = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
             return httpx.post(world.url, json=request, trust_env=False).json()["result"]
 
@@ -69,6 +70,13 @@ def test_digest_changes_with_the_banners_and_not_with_the_lag(port):
     digests = [port(health, "page_digest", ADDRESS) for health in healths]
     assert len(set(digests)) == len(healths)
     assert port({"horizon": BEHIND._replace(highest=800).to_json()}, "page_digest", ADDRESS) == digests[2]
+
+
+@pytest.mark.parametrize("call", [("page_digest", ADDRESS), ("page_chain",)], ids=lambda call: call[0])
+def test_polled_method_reads_the_costly_status_of_the_host_once(port, call):
+    host_info = Mock(return_value={})
+    port(host_info, *call)
+    assert host_info.call_count == 1
 
 
 def test_every_route_names_lag_and_condition(browser, proxy, link, name):

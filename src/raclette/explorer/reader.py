@@ -407,7 +407,7 @@ class Reader:
 
         The node's worst health problem often explains `chain_notice`, so the two are joined into one warning.
         """
-        worst = worst_condition(self.context)
+        worst = worst_condition(self._host_info)
         problem = f"This node reports the problem {worst['name']}: {worst['detail']}." if worst else ""
         notice = f"{self.chain_notice} {problem}".strip()
         return [notice] if notice else []

@@ -8,6 +8,7 @@ The node's *horizon* says which blocks it has and whether it lags behind the net
 member to a new account, the `successor` of the retired one.
 """
 
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
@@ -36,16 +37,15 @@ _RECOVERIES_MAX = 8
 _SIGNS = {"in": 1, "out": -1, "self": 0}
 
 
-def is_ready(context: Context) -> bool:
-    """Return whether the node has caught up with its chain."""
-    host = context.backend.host_info()
+def is_ready(context: Context, host: Mapping[str, Any]) -> bool:
+    """Return whether the node has caught up with its chain. `host` is the backend's `host_info()`."""
     is_behind = (host.get("horizon") or {}).get("behind")
     return bool(host.get("ready", True)) and not is_behind and context.view.syncing() is None
 
 
-def condition_of(context: Context) -> str | None:
+def condition_of(host: Mapping[str, Any]) -> str | None:
     """Return the name of the node's worst health problem other than lag, without details: this port is public."""
-    return str(worst["name"]) if (worst := worst_condition(context)) else None
+    return str(worst["name"]) if (worst := worst_condition(host)) else None
 
 
 def missing_history_note(context: Context) -> str:
@@ -108,7 +108,7 @@ async def activity_of(
     rows: list[dict[str, Any]] = []
     page = {
         "rows": rows,
-        "ready": is_ready(context),
+        "ready": is_ready(context, context.backend.host_info()),
         "balance": str(query_head(context, "balance", address)),
         "first": max(view.first, view.genesis.number),  # the oldest block that is not pruned
         "finalized": {"number": view.finalized.number},

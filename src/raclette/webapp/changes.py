@@ -68,14 +68,15 @@ class PageChanges:
         """Return a text that changes with the account, its transactions and the elections, but not with each block."""
         # The page sets `with_tallies` while it shows votes or the treasury; their figures then count as changes too.
         view = context.view
-        horizon = context.horizon()  # what the node knows about blocks beyond its head
+        host = context.backend.host_info()  # read only once: it is costly, and every open page polls this method
+        horizon = context.horizon(host)  # what the node knows about blocks beyond its head
         facts = [
             self._genesis_hash,  # changes if the server is given another chain
-            is_ready(context),  # the node has started and is not syncing
+            is_ready(context, host),  # the node has started and is not syncing
             horizon.is_behind,
             horizon.doubt,  # why the node cannot tell whether it is up to date
-            condition_of(context),  # the name of its worst health problem, or None
-            context.is_halted(),
+            condition_of(host),  # the name of its worst health problem, or None
+            context.is_halted(host),
             query_head(context, "balance", address),
             query_head(context, "nonce", address),
         ]

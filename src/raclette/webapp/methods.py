@@ -95,8 +95,9 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
     def chain(context: Context, number: int, seen: bytes | None) -> dict[str, Any]:
         """Describe the chain. `hasBlock` tells whether block `number` has the hash `seen`; null if unknown."""
         view = context.view
-        faucet = context.backend.host_info().get("faucet")  # None unless the node hands out test money
-        ready = is_ready(context)
+        host = context.backend.host_info()
+        faucet = host.get("faucet")  # None unless the node hands out test money
+        ready = is_ready(context, host)
         permissions = permissions_of(view.ledger)  # its `names` are the restricted actions
         header = header_at(context, number)  # None if it is pruned or above the head
         # A missing header proves the block's absence only if it is above the head of a node that has caught up.
@@ -112,9 +113,9 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
             # A community's own currency.
             "treasury": query_head(context, "treasury") if has_treasury(context) else None,
             "ready": ready,
-            "horizon": context.horizon().to_json(),  # which blocks the node's answers cover, and whether it lags
-            "condition": condition_of(context),  # the node's health
-            "halted": context.is_halted(),
+            "horizon": context.horizon(host).to_json(),  # which blocks the node's answers cover, and whether it lags
+            "condition": condition_of(host),  # the node's health
+            "halted": context.is_halted(host),
             "time": int(time.time()),
             "first": view.first,  # the blocks below it are pruned
             "head": hex_data(view.head.hash),
