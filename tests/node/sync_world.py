@@ -304,9 +304,12 @@ class World:
             if self._timers.get(effect.name) != number:
                 return ()
             del self._timers[effect.name]
-            return self.sync.fired(self.now, effect.name)
+            return self._fire(effect.name)
 
         self.later(effect.delay, fire)
+
+    def _fire(self, name: str) -> tuple[SyncEffect, ...]:
+        return self.sync.fired(self.now, name)
 
     def _import(self, effect: Import) -> tuple[SyncEffect, ...]:
         block = effect.block

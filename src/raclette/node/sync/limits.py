@@ -20,6 +20,7 @@ With the defaults, an unanswered request has this timeline:
 - Otherwise the request expires after 4 s (`deadline`), and its peer *rests*: gets no new work (`backoff_first`).
 - Both clocks stop for up to 30 s (`unheard_ticks`) while the answer may be on its way: the peer's link is busy, or its
   messages wait for this node to verify them. A busy link delays expiry further, up to `requests.MOVING_TIME_MAX`.
+- A request for bodies also waits while other bodies may be filling this node's own link; `requests` has the rule.
 """
 
 from dataclasses import dataclass

@@ -316,7 +316,7 @@ class Sync:
         missing = dict.fromkeys(request.hashes)
         sync_peer = self._peers[peer]
         # `delivered` includes bodies that we no longer need; `is_useful` feeds `useful_answers`.
-        delivered, is_useful = 0, False
+        delivered, new_bytes, is_useful = 0, 0, False
         for block_hash, body in answer.items:
             wanted = self._queue.get(block_hash)
             if block_hash not in missing:
@@ -334,9 +334,11 @@ class Sync:
                 break
             self._queue.fill(block_hash, body)
             delivered += 1
+            new_bytes += sum(map(len, body))
             is_useful = is_useful or wanted.proven or bool(wanted.certificate) or not self._engine.needs_certificate
             self._import_ready(wanted.header.parent_hash)
         self.useful_answers += is_useful
+        self._requests.count_new_bodies(peer, new_bytes)
         if not request.late:
             # Requeue the missing bodies. If some came, the rest just did not fit. If none came, the peer lacks them,
             # and is noted as having refused them.

@@ -16,6 +16,11 @@ Within limits, no tick counts against a peer that is:
 - *unheard*: messages from it have arrived, but still wait for decoding and verification here;
 - *moving*: its link is busy with a transfer.
 
+Answers may be slow only because they share this node's own link, which can even make a peer look silent. Asking again
+would slow them all. So while a peer that is asked for bodies is moving, all requests for bodies are judged by one
+*lag*. It grows with each tick, and falls by `unheard_ticks` for each full answer's worth of new bodies. The requests
+are *excused* as long as one unfinished answer from each of their peers explains the lag.
+
 Peers are node ids, and times are in nanoseconds.
 """
 
@@ -29,6 +34,7 @@ from raclette.node.host import FRAME_BYTES_MAX
 from raclette.node.sync.effects import Penalise, SyncEffect
 from raclette.node.sync.header_download import HeaderDownload
 from raclette.node.sync.limits import SyncLimits
+from raclette.node.sync.messages import ANSWER_BYTES_MAX
 from raclette.node.sync.peers import SyncPeer
 from raclette.primitives.slow_links import time_to_carry
 
@@ -42,6 +48,8 @@ LATE_MAX = 256
 GONE_MAX = 1_024
 # The longest time (ns) for which a busy link postpones a deadline: what the slowest link needs for the largest frame.
 MOVING_TIME_MAX = time_to_carry(FRAME_BYTES_MAX)
+# The most peers whose unfinished answers explain a lag. Otherwise each further liar would lengthen the wait.
+SHARING_PEERS_MAX = 4
 
 
 @dataclass(slots=True)
@@ -83,6 +91,9 @@ class Requests:
         self._owed_by_disconnected: OrderedDict[bytes, int] = OrderedDict()
         self._next_number = 1
         self._tick_scheduled = False
+        # The peers with open requests for bodies at the last tick, if one of them was moving, and their lag in ticks.
+        self._sharing: set[bytes] = set()
+        self._lag = 0
 
     def __len__(self) -> int:
         return len(self._open)
@@ -107,6 +118,8 @@ class Requests:
         locator: tuple[bytes, ...] = (),
     ) -> int:
         """Register a request and return its number; the caller sends it."""
+        if not self._open:
+            self._lag = 0
         number = self._next_number
         self._next_number += 1
         state = self.peers[peer]
@@ -153,6 +166,11 @@ class Requests:
             self.close(number)
         return request
 
+    def count_new_bodies(self, peer: bytes, size: int) -> None:
+        """Lower the lag for `size` bytes of checked bodies that were missing, if their peer shares that lag."""
+        if peer in self._sharing:
+            self._lag = max(0, self._lag - size * self._limits.unheard_ticks // ANSWER_BYTES_MAX)
+
     def close(self, number: int) -> None:
         """Remove an open request, which frees its peer for another. What the peer owes does not change."""
         request = self._open.pop(number)
@@ -169,6 +187,9 @@ class Requests:
     def tick(self, now: int, unheard: Container[bytes], moving: Container[bytes] = ()) -> list[Request]:
         """Advance deadlines by one tick, except for peers in `unheard` or `moving`; return the expired requests."""
         self._tick_scheduled = False
+        asked = {request.peer for request in self._open.values() if request.hashes}
+        self._sharing = asked if any(peer in moving for peer in asked) else set()
+        self._lag += bool(self._sharing)
         expired: list[Request] = []
         for number, request in list(self._open.items()):
             is_moving = request.peer in moving
@@ -177,8 +198,8 @@ class Requests:
                 request.unheard -= 1
                 continue
             request.waited += 1
-            # A busy link still postpones the deadline, but `waited` now grows, so the request can be overtaken.
-            if is_moving and request.waited * self._limits.tick <= MOVING_TIME_MAX:
+            # A busy link still postpones the deadline, but `waited` now grows, so the peer counts as slow.
+            if (is_moving or self._is_excused(request)) and request.waited * self._limits.tick <= MOVING_TIME_MAX:
                 continue
             request.ticks -= 1
             if request.ticks <= 0:
@@ -187,6 +208,11 @@ class Requests:
                 expired.append(request)
         self._schedule_tick()
         return expired
+
+    def _is_excused(self, request: Request) -> bool:
+        """Return whether this node's own link may be what delays the bodies of this request."""
+        explained_lag = self._limits.unheard_ticks * min(len(self._sharing), SHARING_PEERS_MAX)
+        return bool(request.hashes) and self._lag < explained_lag
 
     def overtake(self, now: int, has_faster: Callable[[Request], bool]) -> list[Request]:
         """Close and return the requests that have waited `overtake_ticks` and that a faster peer could answer.
@@ -197,7 +223,7 @@ class Requests:
         waiting = [(number, sent) for number, sent in self._open.items() if sent.waited >= self._limits.overtake_ticks]
         for _, request in waiting:
             self.peers[request.peer].slow_until = now + self._limits.slow_rest
-        overtaken = [(number, request) for number, request in waiting if has_faster(request)]
+        overtaken = [(number, sent) for number, sent in waiting if not self._is_excused(sent) and has_faster(sent)]
         for number, request in overtaken:
             self.close(number)
             request.overtaken = True

@@ -1,0 +1,91 @@
+"""Sync at a node whose own link is slow, so that the answers of all peers share it (spec/network.md, Slow links)."""
+
+from collections import defaultdict
+from functools import cache
+
+import pytest
+from sync_world import GENESIS, World
+
+from raclette.chain.block import Block
+from raclette.chain.header import Header
+from raclette.chain.roots import ordered_root
+from raclette.node.sync import GetBodies, serve_bodies
+from raclette.primitives.units import SECOND
+
+STEPS_PER_SECOND = 10
+
+
+@cache
+def history(count, size):
+    blocks, parent, body = [], GENESIS, (bytes(size),)
+    root = ordered_root(body)
+    for number in range(1, count + 1):
+        parent = Header(parent_hash=parent.hash, number=number, timestamp=number, transactions_root=root, difficulty=1)
+        blocks.append(Block(parent, body))
+    return blocks
+
+
+class SharedLink(World):
+    """Peers divide the node's link by their `shares`. One with a share of 0 keeps its link busy and never answers."""
+
+    def __init__(self, blocks, kbits, shares, busy_max=None):
+        super().__init__(certificates=True)
+        self.requested_bytes, self.busy_max = 0, busy_max
+        self.silent = set()  # the peers whose links never count as busy
+        self._height, self._step_bytes = len(blocks), kbits * 125 // STEPS_PER_SECOND
+        self._shares = {bytes([number]): share for number, share in enumerate(shares)}
+        self._answers, self._arrived = defaultdict(list), defaultdict(int)
+        for peer in self._shares:
+            self.serve(peer, blocks)
+        self._step()
+
+    def seconds_to_sync(self):
+        self.run(seconds=3_600, until=lambda: self.chain.head.number == self._height)
+        assert self.chain.head.number == self._height
+        return self.now / SECOND
+
+    def _ask(self, effect):
+        if not isinstance(effect.request, GetBodies):
+            super()._ask(effect)
+            return
+        answer = serve_bodies(self.servers[effect.peer].chain, effect.request)
+        size = sum(len(raw) for _, body in answer.items for raw in body)
+        self.requested_bytes += size
+        self._answers[effect.peer].append((size, answer))
+
+    def _fire(self, name):
+        senders = [peer for peer, answers in self._answers.items() if answers and peer not in self.silent]
+        # Beside other transfers, TCP can starve a connection so that it does not count as busy.
+        return self.sync.fired(self.now, name, (), senders[: self.busy_max])
+
+    def _step(self):
+        senders = {peer: share for peer, share in self._shares.items() if share and self._answers[peer]}
+        for peer, share in senders.items():
+            self._arrived[peer] += self._step_bytes * share // sum(senders.values())
+            if self._arrived[peer] >= self._answers[peer][0][0]:
+                size, answer = self._answers[peer].pop(0)
+                self._arrived[peer] -= size
+                self.carry(self.sync.bodies(self.now, peer, answer))
+        self.later(SECOND // STEPS_PER_SECOND, self._step)
+        return ()
+
+
+@pytest.mark.parametrize(("count", "size"), [(12, 500_000), (20, 250_000), (10, 2_000_000), (40, 300_000)])
+@pytest.mark.parametrize("shares", [(1, 1, 1, 1), (1, 3, 1, 1), (2, 1, 1, 1, 1)])
+@pytest.mark.parametrize(("kbits", "busy_max"), [(570, None), (1_000, None), (600, 1)])
+def test_bodies_that_share_the_nodes_link_are_downloaded_once(count, size, shares, kbits, busy_max):
+    world = SharedLink(history(count, size), kbits, shares, busy_max)
+    world.seconds_to_sync()
+    assert world.requested_bytes == count * size
+
+
+@pytest.mark.parametrize(("liars", "seconds"), [(1, 30), (2, 60), (4, 120), (7, 120)])
+def test_busy_links_that_bring_no_bodies_delay_sync_for_a_bounded_time(liars, seconds):
+    world = SharedLink(history(8 * liars, 100), 100_000, (0,) * liars + (1,))
+    assert seconds <= world.seconds_to_sync() < seconds + 3
+
+
+def test_silent_peer_is_overtaken_as_soon_as_no_other_bodies_arrive():
+    world = SharedLink(history(16, 125_000), 1_000, (0, 1))
+    world.silent.add(bytes([0]))
+    assert world.seconds_to_sync() < 16 + 2
