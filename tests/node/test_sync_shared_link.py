@@ -1,7 +1,6 @@
 """Sync at a node whose own link is slow, so that the answers of all peers share it (spec/network.md, Slow links)."""
 
 from collections import defaultdict
-from functools import cache
 
 import pytest
 from sync_world import GENESIS, World
@@ -9,17 +8,19 @@ from sync_world import GENESIS, World
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.chain.roots import ordered_root
-from raclette.node.sync import GetBodies, serve_bodies
+from raclette.node.sync import ANSWER_BYTES_MAX, GetBodies, SyncLimits, serve_bodies
+from raclette.node.sync.header_download import HeaderDownload
+from raclette.node.sync.requests import Requests
 from raclette.primitives.units import SECOND
 
 STEPS_PER_SECOND = 10
 
 
-@cache
-def history(count, size):
-    blocks, parent, body = [], GENESIS, (bytes(size),)
+def history(count, size, parent=GENESIS):
+    blocks, body = [], (bytes(size),)
     root = ordered_root(body)
-    for number in range(1, count + 1):
+    for _ in range(count):
+        number = parent.number + 1
         parent = Header(parent_hash=parent.hash, number=number, timestamp=number, transactions_root=root, difficulty=1)
         blocks.append(Block(parent, body))
     return blocks
@@ -32,12 +33,16 @@ class SharedLink(World):
         super().__init__(certificates=True)
         self.requested_bytes, self.busy_max = 0, busy_max
         self.silent = set()  # the peers whose links never count as busy
-        self._height, self._step_bytes = len(blocks), kbits * 125 // STEPS_PER_SECOND
-        self._shares = {bytes([number]): share for number, share in enumerate(shares)}
+        self.step_bytes = kbits * 125 // STEPS_PER_SECOND
+        self.shares = {bytes([number]): share for number, share in enumerate(shares)}
         self._answers, self._arrived = defaultdict(list), defaultdict(int)
-        for peer in self._shares:
-            self.serve(peer, blocks)
+        self.offer(blocks)
         self._step()
+
+    def offer(self, blocks):
+        self._height = len(blocks)
+        for peer in self.shares:
+            self.serve(peer, blocks)
 
     def seconds_to_sync(self):
         self.run(seconds=3_600, until=lambda: self.chain.head.number == self._height)
@@ -59,9 +64,9 @@ class SharedLink(World):
         return self.sync.fired(self.now, name, (), senders[: self.busy_max])
 
     def _step(self):
-        senders = {peer: share for peer, share in self._shares.items() if share and self._answers[peer]}
+        senders = {peer: share for peer, share in self.shares.items() if share and self._answers[peer]}
         for peer, share in senders.items():
-            self._arrived[peer] += self._step_bytes * share // sum(senders.values())
+            self._arrived[peer] += self.step_bytes * share // sum(senders.values())
             if self._arrived[peer] >= self._answers[peer][0][0]:
                 size, answer = self._answers[peer].pop(0)
                 self._arrived[peer] -= size
@@ -89,3 +94,46 @@ def test_silent_peer_is_overtaken_as_soon_as_no_other_bodies_arrive():
     world = SharedLink(history(16, 125_000), 1_000, (0, 1))
     world.silent.add(bytes([0]))
     assert world.seconds_to_sync() < 16 + 2
+
+
+@pytest.mark.parametrize(("liars", "groups"), [(8, 2), (12, 3)])
+def test_further_groups_of_liars_get_no_new_allowance(liars, groups):
+    world = SharedLink(history(32, 100), 100_000, (0,) * liars + (1,))
+    assert world.seconds_to_sync() < 122 + 31 * (groups - 1) + 1
+
+
+def test_lag_of_an_earlier_download_is_forgotten():
+    first = history(1, 2_000_000)
+    world = SharedLink(first, 50, (1,))
+    world.seconds_to_sync()
+    world.step_bytes *= 12
+    world.shares |= dict.fromkeys((b"a", b"b", b"c"), 1)
+    world.offer(first + history(12, 500_000, first[0].header))
+    world.seconds_to_sync()
+    assert world.requested_bytes == 8_000_000
+
+
+@pytest.fixture
+def requests():
+    """Two open requests, to peers that are named after what they are asked for."""
+    requests = Requests(SyncLimits())
+    for peer in (b"bodies", b"headers"):
+        requests.link(peer)
+    requests.open(0, b"bodies", None, (bytes(32),))
+    requests.open(0, b"headers", HeaderDownload(b"headers"), ())
+    return requests
+
+
+@pytest.mark.parametrize(("busy", "overtaken"), [(b"bodies", b"headers"), (b"headers", b"bodies")])
+def test_requests_for_headers_neither_get_nor_give_an_excuse(requests, busy, overtaken):
+    for _ in range(2):
+        requests.tick(0, (), {busy})
+    assert [request.peer for request in requests.overtake(0, lambda _: True)] == [overtaken]
+
+
+def test_lag_counts_only_busy_ticks_and_even_small_answers_of_the_asked_peers(requests):
+    for moving in ((), {b"bodies"}):
+        requests.tick(0, (), moving)
+    requests.count_new_bodies(b"headers", ANSWER_BYTES_MAX)
+    requests.count_new_bodies(b"bodies", ANSWER_BYTES_MAX // 1_024)
+    assert requests.lag == SECOND // 2 - 30 * SECOND // 1_024

@@ -412,6 +412,8 @@ class Sync:
 
         If given, `changed_peer` is the only peer whose claim has changed, which spares an idle node a scan of all.
         """
+        if self._requests.lag and not len(self._queue):
+            self._requests.lag = 0
         position = self._chain.head.hash, self._chain.finalized.number
         if self._downloads.is_idle(changed_peer if position == self._idle_at else None):
             self._start_height, self._idle_at = None, position

@@ -48,7 +48,7 @@ LATE_MAX = 256
 GONE_MAX = 1_024
 # The longest time (ns) for which a busy link postpones a deadline: what the slowest link needs for the largest frame.
 MOVING_TIME_MAX = time_to_carry(FRAME_BYTES_MAX)
-# The most peers whose unfinished answers explain a lag. Otherwise each further liar would lengthen the wait.
+# The most peers whose unfinished answers explain a lag. This bounds the excuse that liars can earn together.
 SHARING_PEERS_MAX = 4
 
 
@@ -91,9 +91,12 @@ class Requests:
         self._owed_by_disconnected: OrderedDict[bytes, int] = OrderedDict()
         self._next_number = 1
         self._tick_scheduled = False
-        # The peers with open requests for bodies at the last tick, if one of them was moving, and their lag in ticks.
+        # The peers with open requests for bodies at the last tick, if one of them was moving.
         self._sharing: set[bytes] = set()
-        self._lag = 0
+        # Their lag (ns). Sync clears it only when no block is missing, so that liars cannot take turns to renew it.
+        self.lag = 0
+        # The time (ns) that a full answer may take.
+        self._answer_time = limits.unheard_ticks * limits.tick
 
     def __len__(self) -> int:
         return len(self._open)
@@ -118,8 +121,6 @@ class Requests:
         locator: tuple[bytes, ...] = (),
     ) -> int:
         """Register a request and return its number; the caller sends it."""
-        if not self._open:
-            self._lag = 0
         number = self._next_number
         self._next_number += 1
         state = self.peers[peer]
@@ -169,7 +170,7 @@ class Requests:
     def count_new_bodies(self, peer: bytes, size: int) -> None:
         """Lower the lag for `size` bytes of checked bodies that were missing, if their peer shares that lag."""
         if peer in self._sharing:
-            self._lag = max(0, self._lag - size * self._limits.unheard_ticks // ANSWER_BYTES_MAX)
+            self.lag = max(0, self.lag - size * self._answer_time // ANSWER_BYTES_MAX)
 
     def close(self, number: int) -> None:
         """Remove an open request, which frees its peer for another. What the peer owes does not change."""
@@ -189,7 +190,7 @@ class Requests:
         self._tick_scheduled = False
         asked = {request.peer for request in self._open.values() if request.hashes}
         self._sharing = asked if any(peer in moving for peer in asked) else set()
-        self._lag += bool(self._sharing)
+        self.lag += self._limits.tick if self._sharing else 0
         expired: list[Request] = []
         for number, request in list(self._open.items()):
             is_moving = request.peer in moving
@@ -211,8 +212,8 @@ class Requests:
 
     def _is_excused(self, request: Request) -> bool:
         """Return whether this node's own link may be what delays the bodies of this request."""
-        explained_lag = self._limits.unheard_ticks * min(len(self._sharing), SHARING_PEERS_MAX)
-        return bool(request.hashes) and self._lag < explained_lag
+        explained_lag = self._answer_time * min(len(self._sharing), SHARING_PEERS_MAX)
+        return bool(request.hashes) and self.lag < explained_lag
 
     def overtake(self, now: int, has_faster: Callable[[Request], bool]) -> list[Request]:
         """Close and return the requests that have waited `overtake_ticks` and that a faster peer could answer.
