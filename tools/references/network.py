@@ -46,6 +46,7 @@ from raclette.node.consensus import block_reassembly
 from raclette.node.host import Lane
 from raclette.node.peers import pulls
 from raclette.node.sync import (
+    ANSWER_BYTES_MAX,
     BODIES_PER_REQUEST_MAX,
     HEADERS_PER_REQUEST_MAX,
     LOCATOR_MAX,
@@ -54,7 +55,7 @@ from raclette.node.sync import (
     SyncLimits,
 )
 from raclette.node.sync.machine import AWAITED_MAX
-from raclette.node.sync.requests import MOVING_TIME_MAX
+from raclette.node.sync.requests import MOVING_TIME_MAX, SHARING_PEERS_MAX
 from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.slow_links import SLOWEST_BYTES_PER_SECOND, time_to_carry
 from raclette.primitives.units import KIBIBYTE, MILLISECOND, SECOND
@@ -241,16 +242,26 @@ def _order() -> str:
 
 def _slow_links() -> str:
     rate, window = SLOWEST_BYTES_PER_SECOND * 8 // 1_000, pulls.WINDOW_BYTES >> 10
+    answer_s = SyncLimits().unheard_ticks * SyncLimits().tick // SECOND
+    sync_rate = round(ANSWER_BYTES_MAX * 8 // 1_000 // answer_s, -1)
     return f"""## Slow links
 
-A deadline measures silence, not duration, and nothing is requested again while its answer is arriving. The slowest
-supported link carries {rate} kbit/s for each connection.
+A deadline measures silence, not duration, and nothing is requested again while its answer is arriving, within the
+bounds below. The slowest supported link carries {rate} kbit/s for each connection.
 
 Each connection has one progress clock. The link is *busy* once a frame has been arriving, or the send buffer has been
 full, for {BUSY_AFTER // MILLISECOND} ms. Each further byte keeps the link busy for the time that the slowest link needs
 for that byte, and at most for {BUSY_SILENCE // SECOND} s. In the simulator, a link is busy while its frames
-wait or travel for more than {BUSY_NS // MILLISECOND} ms. TLS shows arriving bytes only in records of 16 KiB, so near
-the slowest rate a link counts as busy only after some seconds, and a request may be repeated meanwhile.
+wait or travel for more than {BUSY_NS // MILLISECOND} ms. TLS shows arriving bytes only in records of 16 KiB, so a
+slow link may count as busy only after some seconds, and a request may be repeated meanwhile.
+
+The answers of all peers share the receiver's own link, which can starve a connection until it looks silent. So while
+the link of any peer that is asked for bodies is busy, sync judges all requests for bodies together. Their *lag* is the
+time by which new bodies have fallen behind {sync_rate} kbit/s, or one full answer in {answer_s} s. The requests wait
+until the lag reaches {answer_s} s for each asked peer, counting at most {SHARING_PEERS_MAX} peers. The lag is forgotten
+only when the node lacks no block. The price is that a slow or silent peer is replaced later, and imports pause
+meanwhile. A receiver with a slower link, or with more peers answering over a slow one, may still download some bodies
+more than once.
 
 A node *offers* a transaction by an `IHAVE` with its size, instead of pushing it, if the transaction has more than
 {pulls.LARGE_BYTES:,} bytes, if the link is busy, or after {window} KiB in one batch. The receiver requests it from one
@@ -264,7 +275,7 @@ A peer can offer a transaction and withhold it. So a request to a peer without a
 request to a validator. The receiver also asks each validator that owes it nothing else, until it has asked f + 1
 validators. A burst at a single node therefore costs the other validators up to f further copies.
 
-A peer can keep its link busy on purpose, so each wait also has a bound:
+A peer can keep its link busy on purpose, so each wait also has a bound. Peers that are asked in turn add their waits.
 
 | awaited | from a silent peer | from a peer whose link stays busy | then |
 |---|---|---|---|
@@ -289,6 +300,8 @@ def _waits() -> str:
     block, others = s(block_reassembly.MOVING_MAX * answer), s(block_reassembly.UNHEARD_MAX * answer)
     overtaken = sync.unheard_ticks * sync.tick
     synced = f"{s(overtaken)}; {s(overtaken + MOVING_TIME_MAX)} without a faster peer"
+    lagged = f"a lag of {s(overtaken)} to {s(overtaken * SHARING_PEERS_MAX)}; {s(overtaken + MOVING_TIME_MAX)} at most"
+    starved = f"{s(sync.deadline)} at first; as from a busy peer while any asked peer is busy"
     answered = f"{others}; {block} if all holders are asked and busy"
     awaited = f"{s(overtaken)}, at a node that lacks at most {AWAITED_MAX} blocks"
     cut, file = s(TransportLimits().silence_timeout), f"{SILENCE_SECONDS:g} s"
@@ -299,7 +312,8 @@ def _waits() -> str:
         ("a block's offered transactions", s(answer), f"{block} if all its holders are busy", "its holders are asked"),
         ("`BlockTransactions`", f"{s(answer)} at first", answered, "the next holder is asked"),
         ("a validator's block that sync needs too", "", awaited, "sync requests its body"),
-        ("`Headers`, `Bodies`", f"{s(sync.deadline)} at first", synced, "another peer is asked"),
+        ("`Headers`", f"{s(sync.deadline)} at first", synced, "another peer is asked"),
+        ("`Bodies`", starved, lagged, "another peer is asked"),
         ("room in a full send buffer", cut, f"{cut} for about 100 KiB", "the link is cut (`not-reading`)"),
         ("a genesis file or snapshot", file, f"{file} behind {file_rate:,} bytes a second", "the download fails"),
     )
