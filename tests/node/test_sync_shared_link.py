@@ -137,3 +137,16 @@ def test_lag_counts_only_busy_ticks_and_even_small_answers_of_the_asked_peers(re
     requests.count_new_bodies(b"headers", ANSWER_BYTES_MAX)
     requests.count_new_bodies(b"bodies", ANSWER_BYTES_MAX // 1_024)
     assert requests.lag == SECOND // 2 - 30 * SECOND // 1_024
+
+
+@pytest.mark.parametrize(("seconds", "overtaken"), [(2, []), (120, [b"next"])])
+def test_answer_to_a_recently_overtaken_request_also_fills_the_link(requests, seconds, overtaken):
+    for _ in range(2):
+        requests.tick(SECOND, ())
+    assert len(requests.overtake(SECOND, lambda _: True)) == 2
+    now = seconds * SECOND
+    requests.link(b"next")
+    requests.open(now, b"next", None, (bytes(32),))
+    for _ in range(2):
+        requests.tick(now, (), {b"bodies"})
+    assert [request.peer for request in requests.overtake(now, lambda _: True)] == overtaken

@@ -261,7 +261,8 @@ time by which new bodies have fallen behind {sync_rate} kbit/s, or one full answ
 until the lag reaches {answer_s} s for each asked peer, counting at most {SHARING_PEERS_MAX} peers. The lag is forgotten
 only when the node lacks no block. The price is that a slow or silent peer is replaced later, and imports pause
 meanwhile. A receiver with a slower link, or with more peers answering over a slow one, may still download some bodies
-more than once.
+more than once. A replaced peer counts as asked until it answers,
+or its request is {answer_s * SHARING_PEERS_MAX} s old.
 
 A node *offers* a transaction by an `IHAVE` with its size, instead of pushing it, if the transaction has more than
 {pulls.LARGE_BYTES:,} bytes, if the link is busy, or after {window} KiB in one batch. The receiver requests it from one

@@ -91,7 +91,7 @@ class Requests:
         self._owed_by_disconnected: OrderedDict[bytes, int] = OrderedDict()
         self._next_number = 1
         self._tick_scheduled = False
-        # The peers with open requests for bodies at the last tick, if one of them was moving.
+        # The peers with open or recent late requests for bodies at the last tick, if one of them was moving.
         self._sharing: set[bytes] = set()
         # Their lag (ns). Sync clears it only when no block is missing, so that liars cannot take turns to renew it.
         self.lag = 0
@@ -188,7 +188,9 @@ class Requests:
     def tick(self, now: int, unheard: Container[bytes], moving: Container[bytes] = ()) -> list[Request]:
         """Advance deadlines by one tick, except for peers in `unheard` or `moving`; return the expired requests."""
         self._tick_scheduled = False
-        asked = {request.peer for request in self._open.values() if request.hashes}
+        # A late answer fills the link too. An old request does not count, since its answer may never come.
+        recent = (late for late in self._late.values() if now - late.asked < self._answer_time * SHARING_PEERS_MAX)
+        asked = {request.peer for request in (*self._open.values(), *recent) if request.hashes}
         self._sharing = asked if any(peer in moving for peer in asked) else set()
         self.lag += self._limits.tick if self._sharing else 0
         expired: list[Request] = []
