@@ -262,7 +262,8 @@ until the lag reaches {answer_s} s for each asked peer, counting at most {SHARIN
 only when the node lacks no block. The price is that a slow or silent peer is replaced later, and imports pause
 meanwhile. A receiver with a slower link, or with more peers answering over a slow one, may still download some bodies
 more than once. A replaced peer counts as asked until it answers,
-or its request is {answer_s * SHARING_PEERS_MAX} s old.
+or its request is {answer_s * SHARING_PEERS_MAX} s old. So one peer that keeps its link busy, beside enough silent
+peers, can delay even a single block for that long.
 
 A node *offers* a transaction by an `IHAVE` with its size, instead of pushing it, if the transaction has more than
 {pulls.LARGE_BYTES:,} bytes, if the link is busy, or after {window} KiB in one batch. The receiver requests it from one
