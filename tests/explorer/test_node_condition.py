@@ -5,6 +5,7 @@ import re
 import time
 from contextlib import contextmanager
 from html import unescape
+from unittest.mock import Mock
 
 import httpx
 import pytest
@@ -101,6 +102,16 @@ def test_every_route_names_what_a_lagging_node_lacks(node):
     assert [place for place in places if "This node is behind" in read(node, place)] == []
     node.health = {"horizon": BEHIND.to_json()}
     assert [place for place in places if read(node, place).count(BEHIND.note) != 1] == []
+
+
+def test_every_page_reads_the_costly_status_of_the_host_once(node):
+    reads = {}
+    for place in (place for place in VISITS.values() if ".csv" not in place):
+        node.host_info = Mock(return_value=Node.host_info(node))
+        read(node, place)
+        reads[place] = node.host_info.call_count
+    # The network page also shows the answers of the RPC methods for status and peers, which each read it.
+    assert reads == dict.fromkeys(reads, 1) | {"network": 3}
 
 
 def test_every_page_shows_only_the_worst_condition(node):

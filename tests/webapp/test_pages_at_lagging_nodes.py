@@ -72,11 +72,15 @@ def test_digest_changes_with_the_banners_and_not_with_the_lag(port):
     assert port({"horizon": BEHIND._replace(highest=800).to_json()}, "page_digest", ADDRESS) == digests[2]
 
 
-@pytest.mark.parametrize("call", [("page_digest", ADDRESS), ("page_chain",)], ids=lambda call: call[0])
-def test_polled_method_reads_the_costly_status_of_the_host_once(port, call):
+@pytest.mark.parametrize(
+    ("call", "reads"),
+    [(("page_digest", ADDRESS), 1), (("page_chain",), 1), (("page_activity", ADDRESS), 1), (("page_acts",), 0)],
+    ids=["page_digest", "page_chain", "page_activity", "page_acts"],
+)
+def test_polled_method_reads_the_costly_status_of_the_host_at_most_once(port, call, reads):
     host_info = Mock(return_value={})
     port(host_info, *call)
-    assert host_info.call_count == 1
+    assert host_info.call_count == reads
 
 
 def test_every_route_names_lag_and_condition(browser, proxy, link, name):

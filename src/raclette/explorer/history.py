@@ -25,7 +25,7 @@ from raclette.explorer.reader import NotFound, Reader
 from raclette.explorer.transaction_rows import ROWS_A_PAGE
 from raclette.explorer.transaction_summaries import TokenAmount
 from raclette.ledgers.evm.tokens import decode_token_transfer
-from raclette.rpc.account_history import events_of, notes_of
+from raclette.rpc.account_history import events_of, missing_past_of
 from raclette.rpc.errors import RpcError
 from raclette.rpc.index_queries import IndexHit, find, first_of, up_to_date
 from raclette.rpc.methods.explorers import BALANCE_CURSOR, CURSOR, holders_of, page_of, tokens_of
@@ -72,8 +72,8 @@ async def read_account_history(reader: Reader, address: bytes, *, is_contract: b
     context = reader.context
     values: dict[str, Any] = dict.fromkeys(("transactions", "transfers", "holdings", "holders"), History([]))
     values |= {"creation": None, "has_transfers": False, "no_history": ""}
-    # Every page already shows the "horizon" note, which says that the node may be out of date.
-    values["gaps"] = [entry["note"] for entry in notes_of(context) if "horizon" not in entry]
+    # Every page already warns if the node may lack later blocks.
+    values["gaps"] = [entry["note"] for entry in missing_past_of(context)]
     transactions_cursor = read_cursor(reader, "before")
     transfers_cursor = read_cursor(reader, "transfers")
     tokens_cursor = read_cursor(reader, "tokens", BALANCE_CURSOR)

@@ -394,12 +394,12 @@ class Reader:
     @cached_property
     def horizon(self) -> Horizon:
         """The blocks that the node's answers cover. Its `note` warns if the node may lack part of the chain."""
-        return self.context.horizon()
+        return self.context.horizon(self._host_info)
 
     @cached_property
     def chain_notice(self) -> str:
         """A warning that the chain has halted, or that this node may lack part of it; otherwise empty."""
-        return "The chain has halted." if self.context.is_halted() else self.horizon.note
+        return "The chain has halted." if self.context.is_halted(self._host_info) else self.horizon.note
 
     @cached_property
     def notices(self) -> list[str]:

@@ -112,6 +112,13 @@ def entries_of(context: Context, event: IndexHit | Earning, address: bytes) -> I
 
 def notes_of(context: Context) -> Iterator[dict[str, Any]]:
     """Yield an entry for each reason why this node's histories may be incomplete."""
+    yield from missing_past_of(context)
+    if (horizon := context.horizon()).note:  # the node may lack later blocks
+        yield note_entry(horizon.note, horizon.head, context.view.head.timestamp) | {"horizon": horizon.to_json()}
+
+
+def missing_past_of(context: Context) -> Iterator[dict[str, Any]]:
+    """Yield an entry for each reason why this node's histories may lack early transactions."""
     # The genesis block has a number above 0 if this chain was forked from another one.
     genesis = context.view.genesis
     if genesis.number:
@@ -122,8 +129,6 @@ def notes_of(context: Context) -> Iterator[dict[str, Any]]:
         if CONTRACTS in capabilities_of(context.view.ledger):  # snapshots do not record transfers by contracts
             note += " Transfers by contracts in that block may be missing."
         yield note_entry(note, first_kept, header.timestamp)
-    if (horizon := context.horizon()).note:  # the node may lack later blocks
-        yield note_entry(horizon.note, horizon.head, context.view.head.timestamp) | {"horizon": horizon.to_json()}
 
 
 def _movements(context: Context, hit: IndexHit) -> Iterator[Movement]:

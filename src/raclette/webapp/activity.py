@@ -20,7 +20,7 @@ from raclette.ledgers.traits import TREASURY
 from raclette.primitives.errors import Pruned
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.sealed_memos import is_sealed
-from raclette.rpc.account_history import entries_of, notes_of
+from raclette.rpc.account_history import entries_of, missing_past_of
 from raclette.rpc.errors import server_error
 from raclette.rpc.index_queries import IndexHit, find
 from raclette.rpc.render import hex_data
@@ -53,7 +53,7 @@ def missing_history_note(context: Context) -> str:
 
     The warning about the horizon is left out, since the pages have their own text for it.
     """
-    return " ".join(entry["note"] for entry in notes_of(context) if "horizon" not in entry)
+    return " ".join(entry["note"] for entry in missing_past_of(context))
 
 
 def header_at(context: Context, number: int) -> Header | None:
