@@ -102,6 +102,37 @@ def test_further_groups_of_liars_get_no_new_allowance(liars, groups):
     assert world.seconds_to_sync() < 122 + 31 * (groups - 1) + 1
 
 
+def wait_for_withheld_block(liars, leave_seconds=None):
+    """Return the seconds for which liars withhold block 1, while later blocks of an honest peer keep the lag low."""
+    blocks = history(200, 400_000)
+    world = SharedLink(blocks[:1], 5_000, (0,) * liars + (1,))
+    honest = bytes([liars])
+
+    def grow():
+        server = world.servers[honest]
+        block = blocks[server.height]
+        server.chain.insert(block)
+        server.height, server.weight, server.head = block.number, block.number, block.hash
+        world.tell_status(honest)
+        world.later(5 * SECOND, grow)
+        return ()
+
+    world.later(5 * SECOND, grow)
+    if leave_seconds:
+        world.later(leave_seconds * SECOND, lambda: world.sync.down(world.now, bytes([0])))
+    world.run(seconds=900, until=lambda: world.chain.head.number)
+    return world.now / SECOND
+
+
+@pytest.mark.parametrize("liars", [1, 2, 3])
+def test_other_bodies_excuse_a_withheld_block_only_once(liars):
+    assert 240 <= wait_for_withheld_block(liars) - 31 * (liars - 1) < 242
+
+
+def test_liar_that_leaves_in_time_passes_no_new_excuse_to_the_next():
+    assert 240 <= wait_for_withheld_block(2, leave_seconds=200) < 242
+
+
 def test_lag_of_an_earlier_download_is_forgotten():
     first = history(1, 2_000_000)
     world = SharedLink(first, 50, (1,))

@@ -243,6 +243,7 @@ def _order() -> str:
 def _slow_links() -> str:
     rate, window = SLOWEST_BYTES_PER_SECOND * 8 // 1_000, pulls.WINDOW_BYTES >> 10
     answer_s = SyncLimits().unheard_ticks * SyncLimits().tick // SECOND
+    overdue_s = answer_s * SHARING_PEERS_MAX * SyncLimits().requests_per_peer
     sync_rate = round(ANSWER_BYTES_MAX * 8 // 1_000 // answer_s, -1)
     return f"""## Slow links
 
@@ -258,12 +259,15 @@ slow link may count as busy only after some seconds, and a request may be repeat
 The answers of all peers share the receiver's own link, which can starve a connection until it looks silent. So while
 the link of any peer that is asked for bodies is busy, sync judges all requests for bodies together. Their *lag* is the
 time by which new bodies have fallen behind {sync_rate} kbit/s, or one full answer in {answer_s} s. The requests wait
-until the lag reaches {answer_s} s for each asked peer, counting at most {SHARING_PEERS_MAX} peers. The lag is forgotten
-only when the node lacks no block. The price is that a slow or silent peer is replaced later, and imports pause
-meanwhile. A receiver with a slower link, or with more peers answering over a slow one, may still download some bodies
-more than once. A replaced peer counts as asked until it answers,
-or its request is {answer_s * SHARING_PEERS_MAX} s old. So one peer that keeps its link busy, beside enough silent
-peers, can delay even a single block for that long.
+until the lag reaches {answer_s} s for each asked peer, counting at most {SHARING_PEERS_MAX} peers. A replaced peer
+counts as asked until it answers, or its request is {answer_s * SHARING_PEERS_MAX} s old. Sync forgets the lag when no
+checked header waits for import. A receiver with a slower link, or with more peers answering over a slow one, may still
+download some bodies more than once.
+
+The price is that a slow or silent peer is replaced later, and imports pause meanwhile. One peer that keeps its link
+busy extends the wait for silent peers too, and other bodies can keep the lag low while a peer withholds one. So the lag
+excuses a body only for {overdue_s} s after its first request, whichever peers are asked. If an answer has the first
+requested body, this time begins anew for the bodies that it leaves over.
 
 A node *offers* a transaction by an `IHAVE` with its size, instead of pushing it, if the transaction has more than
 {pulls.LARGE_BYTES:,} bytes, if the link is busy, or after {window} KiB in one batch. The receiver requests it from one
@@ -301,8 +305,10 @@ def _waits() -> str:
     announced = (gossip.graft_extensions + 1) * gossip.graft_delay
     block, others = s(block_reassembly.MOVING_MAX * answer), s(block_reassembly.UNHEARD_MAX * answer)
     overtaken = sync.unheard_ticks * sync.tick
-    synced = f"{s(overtaken)}; {s(overtaken + MOVING_TIME_MAX)} without a faster peer"
-    lagged = f"a lag of {s(overtaken)} to {s(overtaken * SHARING_PEERS_MAX)}; {s(overtaken + MOVING_TIME_MAX)} at most"
+    alone = f"{s(overtaken + MOVING_TIME_MAX + sync.deadline)} at first without a faster peer"
+    synced = f"{s(overtaken)}; {alone}"
+    overdue = s(overtaken * SHARING_PEERS_MAX * sync.requests_per_peer)
+    lagged = f"{s(overtaken)} to {overdue}, by the lag; {alone}"
     starved = f"{s(sync.deadline)} at first; as from a busy peer while any asked peer is busy"
     answered = f"{others}; {block} if all holders are asked and busy"
     awaited = f"{s(overtaken)}, at a node that lacks at most {AWAITED_MAX} blocks"

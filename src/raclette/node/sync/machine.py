@@ -346,6 +346,10 @@ class Sync:
         if delivered:
             sync_peer.delivered()
             sync_peer.adapt_body_batch(delivered, whole=not missing)
+            # Bodies that did not fit behind the first one were not withheld, so their wait begins anew.
+            if request.hashes[0] not in missing:
+                for left_over in filter(None, map(self._queue.get, missing)):
+                    left_over.first_asked = None
         elif any(self._must_have(peer, wanted) for wanted in map(self._queue.get, missing) if wanted is not None):
             mark("no-bodies")
             self._out.append(Penalise(peer, "no-bodies"))
@@ -450,7 +454,8 @@ class Sync:
                     return
                 continue
             hashes = self._queue.ask(peer, min(self._peers[peer].body_batch, self.limits.bodies_per_request))
-            number = self._requests.open(now, peer, download=None, hashes=hashes)
+            first_asked = self._queue.note_request(hashes, self._requests.ticks)
+            number = self._requests.open(now, peer, download=None, hashes=hashes, first_asked=first_asked)
             self._out.append(Ask(peer, GetBodies(number, hashes)))
 
     def _awaits_arrival(self, now: int, wanted: Wanted) -> bool:

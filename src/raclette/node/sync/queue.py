@@ -40,6 +40,7 @@ class Wanted:
         "awaited_since",
         "body",
         "certificate",
+        "first_asked",
         "header",
         "in_window",
         "proven",
@@ -66,6 +67,8 @@ class Wanted:
         self.proven = False
         # When (ns) the owner began to delay the request because the body is already arriving outside sync; else None.
         self.awaited_since: int | None = None
+        # The tick (`Requests.ticks`) at which the body was first requested, or None. Asking another peer keeps it.
+        self.first_asked: int | None = None
 
 
 class BlockQueue:
@@ -190,6 +193,16 @@ class BlockQueue:
         self._window_count += len(hashes)
         self._asked_count += len(hashes)
         return tuple(hashes)
+
+    def note_request(self, hashes: Sequence[bytes], tick: int) -> int:
+        """Note that these wanted bodies are requested at `tick`; return the earliest `first_asked` among them."""
+        earliest = tick
+        for block_hash in hashes:
+            wanted = self._wanted[block_hash]
+            if wanted.first_asked is None:
+                wanted.first_asked = tick
+            earliest = min(earliest, wanted.first_asked)
+        return earliest
 
     def put_back(self, hashes: Sequence[bytes], refused_by: bytes | None = None) -> None:
         """Requeue requested bodies that did not arrive. The peer `refused_by` is not asked for them this round."""

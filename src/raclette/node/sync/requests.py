@@ -19,7 +19,9 @@ Within limits, no tick counts against a peer that is:
 Answers may be slow only because they share this node's own link, which can even make a peer look silent. Asking again
 would slow them all. So while a peer that is asked for bodies is moving, all requests for bodies are judged by one
 *lag*. It grows with each tick, and falls by `unheard_ticks` for each full answer's worth of new bodies. The requests
-are *excused* as long as one unfinished answer from each of their peers explains the lag.
+are *excused* as long as one unfinished answer from each of their peers explains the lag. Other bodies can keep
+the lag low while a peer withholds one, so a request also loses its excuse once it is *overdue*: one of its bodies was
+first requested, from whichever peer, longer ago than all answers that can share the link would take.
 
 Peers are node ids, and times are in nanoseconds.
 """
@@ -68,6 +70,7 @@ class Request:
     patience: int  # its deadline as a multiple of `limits.deadline`; above 1 if the peer has answered late before
     ticks: int  # counts down to expiry
     unheard: int  # its allowance: how many more ticks are ignored if the peer is unheard or moving
+    first_asked: int  # the tick at which one of its bodies was first requested, perhaps from another peer
     waited: int = 0  # counts up to overtaking: all its ticks except those that the allowance covered
     late: bool = False  # it has moved from `Requests._open` to `Requests._late`
     overtaken: bool = False  # why it is late: True if overtaken, False if expired
@@ -91,12 +94,15 @@ class Requests:
         self._owed_by_disconnected: OrderedDict[bytes, int] = OrderedDict()
         self._next_number = 1
         self._tick_scheduled = False
+        self.ticks = 0  # the number of ticks so far
         # The peers with open or recent late requests for bodies at the last tick, if one of them was moving.
         self._sharing: set[bytes] = set()
         # Their lag (ns). Sync clears it only when no block is missing, so that liars cannot take turns to renew it.
         self.lag = 0
         # The time (ns) that a full answer may take.
         self._answer_time = limits.unheard_ticks * limits.tick
+        # The ticks after which a request is overdue: a full answer for each request that the sharing peers can have.
+        self._overdue_ticks = limits.unheard_ticks * SHARING_PEERS_MAX * limits.requests_per_peer
 
     def __len__(self) -> int:
         return len(self._open)
@@ -119,16 +125,16 @@ class Requests:
         download: HeaderDownload | None,
         hashes: tuple[bytes, ...],
         locator: tuple[bytes, ...] = (),
+        first_asked: int = 0,
     ) -> int:
-        """Register a request and return its number; the caller sends it."""
+        """Register a request and return its number; the caller sends it. `first_asked` matters only for bodies."""
         number = self._next_number
         self._next_number += 1
         state = self.peers[peer]
-        ticks = self._limits.deadline // self._limits.tick
-        # `Request.ticks` gets one tick extra, since the current one is already partly over. The last argument is the
-        # allowance, `Request.unheard`.
+        # One tick is added, since the current one is already partly over.
+        ticks = state.patience * (self._limits.deadline // self._limits.tick) + 1
         self._open[number] = Request(
-            peer, download, hashes, locator, now, state.patience, state.patience * ticks + 1, self._limits.unheard_ticks
+            peer, download, hashes, locator, now, state.patience, ticks, self._limits.unheard_ticks, first_asked
         )
         state.requests += 1  # counts only open requests, while `owed` also counts closed but unanswered ones
         state.owed += 1
@@ -188,6 +194,7 @@ class Requests:
     def tick(self, now: int, unheard: Container[bytes], moving: Container[bytes] = ()) -> list[Request]:
         """Advance deadlines by one tick, except for peers in `unheard` or `moving`; return the expired requests."""
         self._tick_scheduled = False
+        self.ticks += 1
         # A late answer fills the link too. An old request does not count, since its answer may never come.
         recent = (late for late in self._late.values() if now - late.asked < self._answer_time * SHARING_PEERS_MAX)
         asked = {request.peer for request in (*self._open.values(), *recent) if request.hashes}
@@ -215,7 +222,8 @@ class Requests:
     def _is_excused(self, request: Request) -> bool:
         """Return whether this node's own link may be what delays the bodies of this request."""
         explained_lag = self._answer_time * min(len(self._sharing), SHARING_PEERS_MAX)
-        return bool(request.hashes) and self.lag < explained_lag
+        is_overdue = self.ticks - request.first_asked >= self._overdue_ticks
+        return bool(request.hashes) and self.lag < explained_lag and not is_overdue
 
     def overtake(self, now: int, has_faster: Callable[[Request], bool]) -> list[Request]:
         """Close and return the requests that have waited `overtake_ticks` and that a faster peer could answer.
