@@ -8,7 +8,7 @@ from sync_world import GENESIS, World
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.chain.roots import ordered_root
-from raclette.node.sync import ANSWER_BYTES_MAX, GetBodies, SyncLimits, serve_bodies
+from raclette.node.sync import ANSWER_BYTES_MAX, Bodies, GetBodies, SyncLimits, serve_bodies
 from raclette.node.sync.header_download import HeaderDownload
 from raclette.node.sync.requests import Requests
 from raclette.primitives.units import SECOND
@@ -102,10 +102,10 @@ def test_further_groups_of_liars_get_no_new_allowance(liars, groups):
     assert world.seconds_to_sync() < 122 + 31 * (groups - 1) + 1
 
 
-def wait_for_withheld_block(liars, leave_seconds=None):
-    """Return the seconds for which liars withhold block 1, while later blocks of an honest peer keep the lag low."""
-    blocks = history(200, 400_000)
-    world = SharedLink(blocks[:1], 5_000, (0,) * liars + (1,))
+def growing_world(liars, first):
+    """Return a world whose liars withhold the `first` blocks, while an honest peer's later blocks keep the lag low."""
+    blocks = first + history(200, 400_000, first[-1].header)
+    world = SharedLink(first, 5_000, (0,) * liars + (1,))
     honest = bytes([liars])
 
     def grow():
@@ -118,19 +118,37 @@ def wait_for_withheld_block(liars, leave_seconds=None):
         return ()
 
     world.later(5 * SECOND, grow)
-    if leave_seconds:
-        world.later(leave_seconds * SECOND, lambda: world.sync.down(world.now, bytes([0])))
-    world.run(seconds=900, until=lambda: world.chain.head.number)
+    return world
+
+
+def seconds_until(world, height):
+    world.run(seconds=900, until=lambda: world.chain.head.number >= height)
     return world.now / SECOND
 
 
 @pytest.mark.parametrize("liars", [1, 2, 3])
 def test_other_bodies_excuse_a_withheld_block_only_once(liars):
-    assert 240 <= wait_for_withheld_block(liars) - 31 * (liars - 1) < 242
+    assert 240 <= seconds_until(growing_world(liars, history(1, 400_000)), 1) - 31 * (liars - 1) < 242
 
 
 def test_liar_that_leaves_in_time_passes_no_new_excuse_to_the_next():
-    assert 240 <= wait_for_withheld_block(2, leave_seconds=200) < 242
+    world = growing_world(2, history(1, 400_000))
+    world.later(200 * SECOND, lambda: world.sync.down(world.now, bytes([0])))
+    assert 240 <= seconds_until(world, 1) < 242
+
+
+@pytest.mark.parametrize(("size", "sent"), [(100, 0), (1_100_000, 1)], ids=["small", "skips-a-block"])
+def test_partial_answer_of_a_liar_passes_no_new_excuse_to_the_next(size, sent):
+    first = history(2, size)
+    world = growing_world(2, first)
+
+    def answer_in_part():
+        _, answer = world._answers[bytes([0])].pop()
+        items = ((first[sent].hash, first[sent].transactions),)
+        return world.sync.bodies(world.now, bytes([0]), Bodies(answer.request, items))
+
+    world.later(200 * SECOND, answer_in_part)
+    assert 240 <= seconds_until(world, 2) < 245
 
 
 def test_lag_of_an_earlier_download_is_forgotten():

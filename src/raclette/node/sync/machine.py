@@ -36,7 +36,7 @@ from raclette.node.sync.download_scheduler import DEFERRED_TIMER, DownloadSchedu
 from raclette.node.sync.effects import Ask, Import, Penalise
 from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
 from raclette.node.sync.limits import SyncLimits
-from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, Bodies, GetBodies, Headers
+from raclette.node.sync.messages import ANSWER_BYTES_MAX, HEADERS_PER_REQUEST_MAX, Bodies, GetBodies, Headers
 from raclette.node.sync.peers import SyncPeer
 from raclette.node.sync.queue import BlockQueue, State, Wanted, as_block
 from raclette.node.sync.requests import TICK_TIMER, Effects, Request, Requests
@@ -316,7 +316,7 @@ class Sync:
         missing = dict.fromkeys(request.hashes)
         sync_peer = self._peers[peer]
         # `delivered` includes bodies that we no longer need; `is_useful` feeds `useful_answers`.
-        delivered, new_bytes, is_useful = 0, 0, False
+        delivered, new_bytes, highest_new, is_useful = 0, 0, 0, False
         for block_hash, body in answer.items:
             wanted = self._queue.get(block_hash)
             if block_hash not in missing:
@@ -335,10 +335,17 @@ class Sync:
             self._queue.fill(block_hash, body)
             delivered += 1
             new_bytes += sum(map(len, body))
+            highest_new = max(highest_new, wanted.header.number)
             is_useful = is_useful or wanted.proven or bool(wanted.certificate) or not self._engine.needs_certificate
             self._import_ready(wanted.header.parent_hash)
         self.useful_answers += is_useful
         self._requests.count_new_bodies(peer, new_bytes)
+        # Later bodies that did not fit into a large answer were not withheld, so their wait begins anew. A small
+        # answer, or one that skips a block, would let a liar renew the wait for the block that holds up imports.
+        if 2 * new_bytes >= ANSWER_BYTES_MAX:
+            for left_over in map(self._queue.get, missing):
+                if left_over is not None and left_over.header.number > highest_new:
+                    left_over.first_asked = None
         if not request.late:
             # Requeue the missing bodies. If some came, the rest just did not fit. If none came, the peer lacks them,
             # and is noted as having refused them.
@@ -346,10 +353,6 @@ class Sync:
         if delivered:
             sync_peer.delivered()
             sync_peer.adapt_body_batch(delivered, whole=not missing)
-            # Bodies that did not fit behind the first one were not withheld, so their wait begins anew.
-            if request.hashes[0] not in missing:
-                for left_over in filter(None, map(self._queue.get, missing)):
-                    left_over.first_asked = None
         elif any(self._must_have(peer, wanted) for wanted in map(self._queue.get, missing) if wanted is not None):
             mark("no-bodies")
             self._out.append(Penalise(peer, "no-bodies"))
