@@ -267,7 +267,8 @@ download some bodies more than once.
 The price is that a slow or silent peer is replaced later, and imports pause meanwhile. One peer that keeps its link
 busy extends the wait for silent peers too, and other bodies can keep the lag low while a peer withholds one. So the lag
 excuses a body only for {overdue_s} s after its first request, whichever peers are asked. If new bodies fill at least
-half of an answer, this time begins anew for the later blocks that did not fit.
+half of an answer, this time begins anew for the later blocks that did not fit. An honest answer is smaller if
+a large body follows small ones, so a download of such blocks that outlasts this time may repeat some bodies too.
 
 A node *offers* a transaction by an `IHAVE` with its size, instead of pushing it, if the transaction has more than
 {pulls.LARGE_BYTES:,} bytes, if the link is busy, or after {window} KiB in one batch. The receiver requests it from one
