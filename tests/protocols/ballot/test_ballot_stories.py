@@ -601,9 +601,10 @@ def test_a_candidate_of_another_difficulty_or_without_its_time_is_refused() -> N
         ({"quorum": "3/3"}, "not a fraction from 0 to below 1"),
         (
             {"quorum": 2},
-            "config.protocol.quorum: 2 cannot be used; '2' is not a fraction from 0 to below 1 as in '1/3'",
+            "config.protocol.quorum: 2 cannot be used; '2' is not written as numerator/denominator",
         ),
-        ({"quorum": 0.5}, "not a fraction from 0 to below 1"),
+        ({"quorum": 0.5}, "not written as numerator/denominator"),
+        ({"quorum": "0"}, "or '0/1' for zero"),
         ({"quorum": "2/3", "faults": "2/5"}, "tolerates at most 1/3"),
         ({"sample": 5}, "sample is below transactions_max"),
         ({"window_ms": 0}, "config.protocol.window_ms"),

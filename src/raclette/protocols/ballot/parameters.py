@@ -46,7 +46,9 @@ _FRACTION = re.compile(r"(0|[1-9]\d{0,8})/([1-9]\d{0,8})")
 def parse_fraction(text: str) -> Fraction:
     """Parse a fraction from 0 to below 1, such as "1/3". Raises ValueError."""
     match = _FRACTION.fullmatch(text)
-    if match is None or int(match[1]) >= int(match[2]):
+    if match is None:
+        raise ValueError(f"{text!r} is not written as numerator/denominator; write it like '2/3', or '0/1' for zero")
+    if int(match[1]) >= int(match[2]):
         raise ValueError(f"{text!r} is not a fraction from 0 to below 1 as in '1/3'")
     return Fraction(int(match[1]), int(match[2]))
 
