@@ -49,6 +49,21 @@ def test_progress_cases_go_up_to_the_claimed_bound() -> None:
     ]  # fmt: skip
 
 
+@pytest.mark.parametrize(
+    ("protocol", "parameters", "offline"),
+    [
+        ("ballot", {"quorum": "99/100"}, [0]),
+        ("ballot", {"quorum": "3/4"}, [0, 1]),
+        ("pbft", {"weights": [2, 1, 1, 1, 1, 1, 1]}, [0, 1]),
+        ("pbft", {"weights": [1, 1, 1, 1]}, [0]),
+    ],
+)
+def test_progress_chooses_offline_members_by_the_parameters_of_the_run(
+    protocol: str, parameters: dict[str, object], offline: list[int]
+) -> None:
+    assert [case.offline for case in cases_of([protocol], (7,), (5,), {protocol: parameters})] == offline
+
+
 def test_progress_refuses_an_unknown_protocol() -> None:
     with pytest.raises(ConfigError, match="did you mean"):
         list(cases_of(["pbtf"]))

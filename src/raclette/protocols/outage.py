@@ -48,12 +48,20 @@ class Tolerance(NamedTuple):
 
 def tolerance_of(genesis: Genesis, nodes: int) -> Tolerance | None:
     """Return the tolerance of `nodes` nodes under this genesis; None if unknown. Raises ConfigError."""
-    protocol = find_protocol(genesis.protocol)
-    parameters = parse_parameters(protocol.parameters, genesis.protocol_parameters)
+    stakes = _stakes(genesis.alloc) if find_protocol(genesis.protocol).enrolls else [1] * nodes
+    return tolerance_under(genesis.protocol, genesis.protocol_parameters, stakes)
+
+
+def tolerance_under(protocol: str, values: Mapping[str, object], stakes: Sequence[int]) -> Tolerance | None:
+    """Return the tolerance under a chain's parameter `values`, with one node per stake. Raises ConfigError.
+
+    The result is None if the protocol gives no estimate.
+    """
+    definition = find_protocol(protocol)
+    parameters = parse_parameters(definition.parameters, values)
     # A protocol that `enrolls` weights votes by stake. Otherwise each listed validator counts once (`voters` is their
-    # number). The argument `nodes` matters only for a protocol with neither stakes nor such a list.
-    stakes = _stakes(genesis.alloc) if protocol.enrolls else [1] * getattr(parameters, "voters", nodes)
-    return tolerance(parameters, stakes)
+    # number), or each node if there is no such list.
+    return tolerance(parameters, stakes if definition.enrolls else [1] * getattr(parameters, "voters", len(stakes)))
 
 
 def tolerance(parameters: ProtocolParameters, stakes: Sequence[int]) -> Tolerance | None:
@@ -88,4 +96,4 @@ def _format_duration(seconds: int) -> str:
     return f"{seconds} seconds"
 
 
-__all__ = ["Tolerance", "tolerance", "tolerance_of"]
+__all__ = ["Tolerance", "tolerance", "tolerance_of", "tolerance_under"]

@@ -19,8 +19,7 @@ from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.primitives.units import MILLISECOND, MINUTE, SECOND
 from raclette.protocols import PROTOCOLS, find_protocol, unknown_protocol
-from raclette.protocols.outage import tolerance
-from raclette.protocols.parameters import parse_parameters
+from raclette.protocols.outage import tolerance_under
 from raclette.sim import measures
 from raclette.sim.engines import run_engines
 from raclette.sim.engines.run import WORK_START, EnginesRun
@@ -79,19 +78,23 @@ class Latency:
         return asdict(self)
 
 
-def offline_max(protocol: str, nodes: int) -> int:
-    """Return how many of `nodes` equal members may stay offline in a new chain; always less than half."""
+def offline_max(protocol: str, nodes: int, parameters: Mapping[str, Any] | None = None) -> int:
+    """Return how many of `nodes` equal members may stay offline in a new chain; always less than half.
+
+    `parameters` override the protocol's defaults. Raises ConfigError if they are invalid for this many members.
+    """
+    chosen = dict(parameters or {})
     model = find_protocol(protocol).parameters
     # Build the parameters of a new genesis (`written_out`), with placeholder validators if the protocol lists any.
     ids = ["0x" + number.to_bytes(NODE_ID_BYTES, "big").hex() for number in range(1, nodes + 1)]
-    overrides = {"validators": ids} if "validators" in model.model_fields else {}
-    parameters = parse_parameters(model, model.written_out(overrides))
+    members = {"validators": ids} if "validators" in model.model_fields else {}
+    values = model.written_out(members | chosen)
     minority = (nodes - 1) // 2
-    if (outage_bound := tolerance(parameters, [1] * nodes)) is not None:
+    if (outage_bound := tolerance_under(protocol, values, [1] * nodes)) is not None:
         return min(outage_bound.offline, minority)
     # The protocol has no known bound for outages, so use the number of Byzantine nodes that it tolerates.
     count = 0
-    while count < minority and not too_many(protocol, range(count + 1), nodes, [1] * nodes):
+    while count < minority and not too_many(protocol, range(count + 1), nodes, [1] * nodes, chosen):
         count += 1
     return count
 
@@ -104,14 +107,19 @@ def cases_of(
 ) -> Iterator[Case]:
     """Yield the cases for each protocol, size and hop. Raises ConfigError.
 
-    Each combination runs with all members online, and with as many offline as the protocol tolerates.
+    Each combination runs with all members online, and with as many offline as the protocol tolerates under its
+    `parameters`.
     """
     for protocol in protocols:
         if problem := unknown_protocol(protocol):
             raise ConfigError(f"protocols: {problem}")
         overrides = (parameters or {}).get(protocol, {})
         for nodes in sizes:
-            for offline in sorted({0, offline_max(protocol, nodes)}):
+            try:
+                tolerated = offline_max(protocol, nodes, overrides)
+            except ConfigError:  # parameters such as `weights` fit only one size; `measure` reports the others
+                tolerated = 0
+            for offline in sorted({0, tolerated}):
                 yield from (Case(protocol, nodes, offline, hop, overrides) for hop in hops_ms)
 
 
