@@ -1,4 +1,4 @@
-"""The sentence about double spends, for summaries and the balance audit.
+"""The sentences about double spends, for summaries and the balance audit.
 
 A double spend is a set of conflicting transactions. Each run's report has three counts of such sets:
 
@@ -12,6 +12,9 @@ from typing import Any
 
 from raclette.lab.report.names import counted
 from raclette.ledgers import traits_of
+
+# The least chance of winning an abandoned race that is worth a sentence.
+_COMEBACK_CHANCE_MIN = 0.001
 
 
 def total_double_spends(reports: Sequence[Mapping[str, Any]], key: str) -> int:
@@ -30,3 +33,16 @@ def say_double_spends(reports: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     stayed = f", and in {both:,} both {noun}s stayed on honest chains" if both else ""
     number = f"{replaced:,}" if replaced else "none"
     yield f"Of {counted(attempted, 'attempted double spend')}{runs}, {number} replaced an executed {noun}{stayed}."
+
+
+def say_give_up(share: float, give_up: int) -> Iterator[str]:
+    """Explain why an attacker with this share of the hash power wins less than Rosenfeld's formula, if it does.
+
+    The attacker ends an attempt when it is `give_up` blocks behind.
+    """
+    comeback_chance = 1.0 if share >= 0.5 else (share / (1 - share)) ** (give_up + 1)
+    if share < 1 and comeback_chance >= _COMEBACK_CHANCE_MIN:
+        yield (
+            f"The formula's attacker never gives up, but this one does when it is {counted(give_up, 'block')} behind; "
+            "raise `attacker.give_up` to get closer."
+        )
