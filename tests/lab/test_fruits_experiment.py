@@ -176,10 +176,10 @@ def test_every_row_holds_and_every_broken_chain_is_unfair() -> None:
     assert all(row.tolerance == 0 for row in result.rows if "segment" in row.quantity)
 
 
-def test_experiment_fails_if_fruit_pointer_depth_is_too_small() -> None:
-    """Forks of an attacker with 0.45 go deeper than 8 blocks: the depth is not enough for it, and the check says so."""
-    result = quick(alpha="0.45", depth="8")
-    assert {row.quantity for row in result.rows if row.verdict == FAIL} >= {
+def test_experiment_explains_unfairness_if_fruit_pointer_depth_is_too_small() -> None:
+    """Forks of an attacker with 0.45 go deeper than 8 blocks, so the theorem does not apply."""
+    unfair = [row for row in quick(alpha="0.45", depth="8").rows if row.simulated > row.published]
+    assert {row.quantity for row in unfair if "raise `depth`" in row.why_unjudged} >= {
         "share of fruits, blocks withheld",
         "worst segment, blocks withheld",
     }
@@ -189,3 +189,14 @@ def test_experiment_fails_if_fruit_pointer_depth_is_too_small() -> None:
 def test_rows_are_the_same_for_the_same_seed() -> None:
     again = find("fruits").run(find("fruits").settings(QUICK, seed=1, quick=True), no_progress)
     assert again.rows == quick().rows
+
+
+@pytest.mark.slow
+def test_experiment_fails_if_the_chain_ignores_the_depth(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(
+        "raclette.protocols.hybrid.lab.experiments.fruits.simulate",
+        lambda seed, stream, alpha, gamma, chain, *rest: simulate(
+            seed, stream, alpha, gamma, chain._replace(depth=0), *rest
+        ),
+    )
+    assert quick.__wrapped__().verdict == FAIL

@@ -1,5 +1,6 @@
 """Tests of ballot in simulated full nodes: progress, agreement, evidence, and forks only with a low quorum."""
 
+from dataclasses import replace
 from fractions import Fraction
 from typing import Any
 
@@ -95,11 +96,18 @@ def test_ballot_one_third_quorum_forks_in_partition() -> None:
     ("chosen", "verdicts"),
     [
         pytest.param({"quorum": "0.3333333"}, ["pass"], marks=pytest.mark.long),
-        # One partition, which does not fork this chain.
-        ({"quorum": "0.49", "nodes": "4", "liars": "1", "blocks": "5"}, ["fail"]),
+        # One partition, which leaves one side without a quorum.
+        ({"quorum": "0.49", "nodes": "4", "liars": "1", "blocks": "5"}, ["unjudged"]),
         ({"quorum": "0.7", "nodes": "4", "liars": "1", "blocks": "5"}, []),
     ],
 )
 def test_quorum_experiment_requires_a_fork_below_one_half(chosen: dict[str, str], verdicts: list[str]) -> None:
     result = EXPERIMENT.run(EXPERIMENT.settings(chosen, seed=1, quick=True), no_progress)
     assert [row.verdict for row in result.rows if row.quantity == LOW_FORKS] == verdicts
+
+
+def test_quorum_experiment_fails_if_two_quorums_do_not_fork(monkeypatch: pytest.MonkeyPatch) -> None:
+    measure = Spenders.measure
+    monkeypatch.setattr(Spenders, "measure", lambda spenders: replace(measure(spenders), stale=0))
+    result = EXPERIMENT.run(EXPERIMENT.settings({"quorum": "0", "nodes": "4", "blocks": "5"}), no_progress)
+    assert [row.verdict for row in result.rows if row.quantity == LOW_FORKS] == ["fail"]

@@ -24,6 +24,7 @@ from raclette.lab.experiments.statistics import (
     ratio_and_error,
     sampling_tolerance,
     share_interval,
+    unless_races_outlast_batches,
 )
 from raclette.lab.experiments.tree_race import BlockFactory
 from raclette.lab.figures import Axis, Figure, Line
@@ -124,7 +125,7 @@ def _attack_on_tree(random: Random, alpha: float, finds: int) -> tuple[int, int]
 
 def _row(quantity: str, at: Mapping[str, Number], honest_share: float, error: float, blocks: int, seed: int) -> Row:
     theory = quality_bound(at["alpha"])
-    return compare(
+    row = compare(
         quantity,
         at,
         honest_share,
@@ -137,6 +138,7 @@ def _row(quantity: str, at: Mapping[str, Number], honest_share: float, error: fl
         seed=seed,
         source=str(BACKBONE),
     )
+    return unless_races_outlast_batches(row, at["alpha"])
 
 
 def _figure(settings: Settings, rows: list[Row]) -> Figure:
@@ -166,7 +168,14 @@ EXPERIMENT = Experiment(
         Parameter("alpha", "attacker's share", (0.1, 0.2, 0.25, 0.3, 1 / 3, 0.4, 0.45), 0.01, 0.49, quick=(0.25, 0.4)),
         Parameter("blocks", "blocks found in a run", 4_000_000, 10_000, 10**9, quick=200_000, whole=True),
         Parameter(
-            "engine_blocks", "blocks mined with the real fork choice", 50_000, 0, 10_000_000, quick=5_000, whole=True
+            "engine_blocks",
+            "blocks mined with the real fork choice",
+            50_000,
+            0,
+            10_000_000,
+            quick=5_000,
+            whole=True,
+            least_nonzero=BATCHES,
         ),
     ),
     run=run,

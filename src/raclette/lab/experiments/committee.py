@@ -44,7 +44,13 @@ def tail_probability(p: float, members: int, bad: int, population: int = 0) -> F
         return Fraction(ways, comb(population, members))
     share = Fraction(p)
     bad_weight, good_weight = share.numerator, share.denominator - share.numerator
-    ways = sum(comb(members, k) * bad_weight**k * good_weight ** (members - k) for k in range(bad, members + 1))
+    # Each term, comb(members, k) * bad_weight**k * good_weight**(members - k), is derived from that of k + 1.
+    if not bad_weight:
+        return Fraction(bad <= 0)
+    ways, term = 0, bad_weight**members
+    for k in range(members, bad - 1, -1):
+        ways += term
+        term = term * (k * good_weight) // ((members - k + 1) * bad_weight)
     return Fraction(ways, share.denominator**members)
 
 

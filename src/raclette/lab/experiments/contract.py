@@ -7,9 +7,10 @@ compares one simulated number with its *references*: the values that the paper o
 References come from `data/published.json` or from formulas; no simulation reads them.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from fractions import Fraction
+from sys import float_info
 from typing import Any, Literal, TypeAlias
 
 from raclette.lab.figures import Figure
@@ -56,6 +57,7 @@ class Parameter:
     high: Number
     quick: Value | None = None
     whole: bool = False  # only integers are accepted
+    least_nonzero: int = 0  # where 0 turns a part of the experiment off: the least value with which that part can run
 
     @property
     def many(self) -> bool:
@@ -72,7 +74,8 @@ class Parameter:
             limit = f"at most {LIST_MAX}" if self.many else "only one"
             raise ConfigError(f"{self.name}: {len(values)} values are too many; give {limit}")
         for value in values:
-            if not self.low <= value <= self.high or (self.whole and value != int(value)):
+            is_in_range = self.low <= value <= self.high and not 0 < value < self.least_nonzero
+            if not is_in_range or (self.whole and value != int(value)):
                 raise ConfigError(f"{self.name}: {value} is not allowed; accepted are {self.accepted}")
         checked = tuple(int(value) if self.whole else value for value in values)
         return checked if self.many else checked[0]
@@ -82,6 +85,8 @@ class Parameter:
         """A description of the accepted values."""
         kind = "whole numbers" if self.whole else "numbers"
         lists = f", up to {LIST_MAX} of them separated by commas" if self.many else ""
+        if self.least_nonzero:
+            return f"0, and {kind} from {self.least_nonzero} to {self.high:g}{lists}"
         return f"{kind} from {self.low:g} to {self.high:g}{lists}"
 
 
@@ -90,6 +95,8 @@ def _number(text: str, parameter: Parameter) -> Number:
         exact = Fraction(text)
     except (ValueError, ZeroDivisionError):
         raise ConfigError(f"{parameter.name}: {text!r} is not a number; accepted are {parameter.accepted}") from None
+    if abs(exact) > float_info.max:
+        raise ConfigError(f"{parameter.name}: {text} is not allowed; accepted are {parameter.accepted}")
     return int(exact) if exact.denominator == 1 and parameter.whole else float(exact)
 
 
@@ -152,11 +159,18 @@ class Row:
     closed_form: float | None
     tolerance: float  # absolute, in the unit of `simulated`
     grounds: str  # why the tolerance has this size
-    verdict: str  # PASS, FAIL, or UNJUDGED if there is no reference
+    verdict: str  # PASS, FAIL, or UNJUDGED if there is no reference or there is a `why_unjudged`
     trials: int  # the sample size, such as the number of blocks or runs
     seed: int
     source: str = ""  # the citation for `published`
     relation: str = ""  # `simulated` should be "at least" or "at most" `published`; "" means equal to it
+    why_unjudged: str = ""  # why the reference says nothing at these settings, and what to change
+
+    def unjudged_if(self, condition: bool, reason: str) -> "Row":
+        """Return the row, without its verdict if `condition` holds. `reason` appears in the result's notes."""
+        if not condition or self.verdict == UNJUDGED:
+            return self
+        return replace(self, verdict=UNJUDGED, why_unjudged=reason)
 
     def to_json(self) -> dict[str, Any]:
         """Return the fields for JSON, in a fixed order."""
@@ -176,6 +190,7 @@ class Row:
             "seed": self.seed,
             "source": self.source,
             "relation": self.relation,
+            "why_unjudged": self.why_unjudged,
         }
 
 
@@ -196,6 +211,13 @@ class Result:
         return PASS if PASS in verdicts else UNJUDGED
 
 
+def _notes_on_unjudged(rows: Sequence[Row]) -> Iterator[str]:
+    """Yield a sentence for each reason that withheld a verdict, with the quantities that it concerns."""
+    for reason in dict.fromkeys(row.why_unjudged for row in rows if row.why_unjudged):
+        quantities = dict.fromkeys(row.quantity for row in rows if row.why_unjudged == reason)
+        yield f"Not judged ({'; '.join(quantities)}): {reason}."
+
+
 @dataclass(frozen=True)
 class Experiment:
     """A claim from `papers`, and the simulation that tests it."""
@@ -214,8 +236,9 @@ class Experiment:
     departures: str = ""
 
     def result(self, settings: Settings, progress: Progress) -> Result:
-        """Call `run`, and add a sentence about `departures` to the result's notes and to each figure."""
+        """Call `run`, explain withheld verdicts in the notes, and name the `departures` there and in each figure."""
         result = self.run(settings, progress)
+        result = replace(result, notes=(*result.notes, *_notes_on_unjudged(result.rows)))
         if not self.departures:
             return result
         note = f"Unlike a new network, these runs have {self.departures}."

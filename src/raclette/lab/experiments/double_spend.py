@@ -23,7 +23,13 @@ from raclette.lab.experiments.contract import Experiment, Number, Paper, Paramet
 from raclette.lab.experiments.plots import points, select_rows
 from raclette.lab.experiments.published import published
 from raclette.lab.experiments.races import RACE_DEPARTURES
-from raclette.lab.experiments.statistics import binomial_tolerance, compare, point_seed, wilson_interval
+from raclette.lab.experiments.statistics import (
+    binomial_tolerance,
+    compare,
+    point_seed,
+    unless_any_share_passes,
+    wilson_interval,
+)
 from raclette.lab.figures import Axis, Figure, Layer, Line
 
 _GIVE_UP_CHANCE = 1e-9
@@ -45,12 +51,14 @@ def rosenfeld(q: float, z: int) -> float:
     share = Fraction(q)
     if share >= Fraction(1, 2) or z == 0:
         return 1.0
-    honest = 1 - share
+    # The shares are `attacker` and `honest` over `total`. Integers save reducing a fraction for every term.
+    attacker, total = share.as_integer_ratio()
+    honest = total - attacker
     # Each term is the chance that the attacker mines `found` blocks during the wait, and then never gets ahead.
-    lost = sum(
-        comb(z + found - 1, found) * (honest**z * share**found - honest**found * share**z) for found in range(z + 1)
-    )
-    return float(1 - lost)
+    lost = 0  # over total ** (z + found)
+    for found in range(z + 1):
+        lost = lost * total + comb(z + found - 1, found) * (honest**z * attacker**found - honest**found * attacker**z)
+    return float(1 - Fraction(lost, total ** (2 * z)))
 
 
 def nakamoto(q: float, z: int) -> float:
@@ -161,7 +169,7 @@ def _row(
     printed: bool = False,
 ) -> Row:
     """Compare the rate of won races with `theory`; with `printed`, also with the white paper's table."""
-    return compare(
+    row = compare(
         quantity,
         point,
         won / trials,
@@ -175,6 +183,7 @@ def _row(
         seed=seed,
         source=source,
     )
+    return unless_any_share_passes(row)
 
 
 def _figure(settings: Settings, rows: list[Row]) -> Figure:

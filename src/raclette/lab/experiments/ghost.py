@@ -16,12 +16,9 @@ Each `Row` of the result judges one measurement against its formula. There are t
   consensus state machines) that are several hops apart. D is then the longest delay, and the formulas are lower bounds.
 """
 
-from dataclasses import replace
-
 from raclette.lab.experiments.chain_growth import growth, growth_error
 from raclette.lab.experiments.contract import (
     PASS,
-    UNJUDGED,
     Experiment,
     Paper,
     Parameter,
@@ -136,9 +133,8 @@ def _model_rows(settings: Settings, load: float, ghost: bool) -> list[Row]:
 
 def _unless_too_wide(row: Row) -> Row:
     """Withdraw a pass if so few runs give a tolerance as large as the reference: such a row could hardly fail."""
-    if row.verdict == PASS and row.tolerance >= (row.published or 0.0):
-        return replace(row, verdict=UNJUDGED, grounds=f"too few runs to judge: {row.grounds}")
-    return row
+    is_too_wide = row.verdict == PASS and row.tolerance >= (row.published or 0.0)
+    return row.unjudged_if(is_too_wide, "the tolerance is as large as the reference; raise `runs`")
 
 
 def _network_rows(settings: Settings, load: float) -> list[Row]:
@@ -246,7 +242,7 @@ EXPERIMENT = Experiment(
         # Name, help text, default, minimum, maximum. `quick` is the default of a quick run; `whole` means integer.
         Parameter("load", "block rate times network delay (lambda D)", (0.1, 0.5, 1, 2, 5), 0.001, 20, quick=(0.5, 2)),
         Parameter("blocks", "honest blocks of a race", 2_000, 200, 20_000, quick=600, whole=True),
-        Parameter("nodes", "engines in the network; 0: none", 60, 0, 1_000, quick=20, whole=True),
+        Parameter("nodes", "engines in the network; 0: none", 60, 0, 1_000, quick=20, whole=True, least_nonzero=3),
         Parameter("network_blocks", "blocks mined in the network", 500, 50, 100_000, quick=150, whole=True),
         Parameter("runs", "races", 8, 2, 1_000, quick=4, whole=True),
     ),

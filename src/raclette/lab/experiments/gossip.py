@@ -2,10 +2,11 @@
 
 Pushing to one random node per round takes log2(n) + ln(n) + O(1) rounds (Pittel 1987); the O(1) term is -1.1 to 2.8
 (Doerr and Kuennemann 2014). Flooding over k links per node takes about log_k(n) hops.
-Deviation: links are bidirectional, while the bound is for digraphs.
+Deviation: links are bidirectional, while the bound is for digraphs. Where that matters, as with few links, the flood is
+compared with a branching process instead.
 """
 
-from math import log, log2
+from math import exp, log, log2
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import points, select_rows
@@ -19,6 +20,10 @@ _STREAM_PUSH, _STREAM_FLOOD = 500, 5_000
 # Rounds and hops by which the mean may differ from the leading terms.
 PUSH_TOLERANCE = 2.0
 FLOOD_TOLERANCE = 1.5
+# The logarithm is a flood's reference while it is within this many hops of the branching process.
+_LOGARITHM_ERROR_MAX = 1.0
+# The O(1) term takes up most of `PUSH_TOLERANCE`. The mean of fewer runs than this exceeds the rest by chance.
+_PUSH_RUNS_MIN = 20
 
 
 def push_theory(n: int) -> float:
@@ -29,6 +34,21 @@ def push_theory(n: int) -> float:
 def flood_theory(n: int, k: int) -> float:
     """Return the hops of a flood."""
     return log(n) / log(k)
+
+
+def branching_hops(n: int, k: int) -> float:
+    """Return the mean hops of a flood, if each node's surroundings are a tree.
+
+    A node has k links of its own, and a Poisson number with the mean k that other nodes opened.
+    """
+    # The chance that the flood has not reached a node, and the same if one of its own links is left out.
+    unreached = unreached_otherwise = 1 - 1 / n
+    hops = 0.0
+    while (unfinished := 1 - (1 - unreached) ** n) > 1e-9:
+        hops += unfinished
+        unreached_otherwise = (1 - 1 / n) * unreached ** (k - 1) * exp(-k * (1 - unreached_otherwise))
+        unreached *= unreached_otherwise
+    return hops
 
 
 def run(settings: Settings, progress: Progress) -> Result:
@@ -50,13 +70,15 @@ def _rows_for_size(settings: Settings, n: int, runs: int) -> list[Row]:
     rounds = [float(push_rounds(stream_key(seed, _STREAM_PUSH + i), n)) for i in range(runs)]
     floods = [flood_depth(stream_key(seed, _STREAM_FLOOD + i), n, degree) for i in range(runs)]
     flood_hops = [float(depth) for depth, nodes_reached in floods if nodes_reached == n]
-    rows = [_row(settings, "rounds of pushing", {"n": n}, rounds, push_theory(n), PUSH_TOLERANCE, str(PITTEL))]
+    pushing = _row(settings, "rounds of pushing", {"n": n}, rounds, push_theory(n), PUSH_TOLERANCE, str(PITTEL))
+    reason = f"the mean of {runs} runs varies too much; set `runs` to at least {_PUSH_RUNS_MIN}"
+    rows = [pushing.unjudged_if(runs < _PUSH_RUNS_MIN, reason)]
     if flood_hops:
-        theory = flood_theory(n, degree)
+        theory, source = flood_theory(n, degree), "logarithm to the base k"
+        if abs((branching := branching_hops(n, degree)) - theory) > _LOGARITHM_ERROR_MAX:
+            theory, source = branching, "branching process with bidirectional links"
         at = {"n": n, "degree": degree}
-        rows.append(
-            _row(settings, "hops of a flood", at, flood_hops, theory, FLOOD_TOLERANCE, "logarithm to the base k")
-        )
+        rows.append(_row(settings, "hops of a flood", at, flood_hops, theory, FLOOD_TOLERANCE, source))
     return rows
 
 

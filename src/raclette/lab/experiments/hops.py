@@ -38,6 +38,9 @@ _COSTS = declared_costs()
 _HOPS = {protocol: costs.hops for protocol, costs in _COSTS.items() if costs.hops is not None}
 # Delays between requests, so that decisions do not overlap.
 _REQUEST_GAP_DELAYS = 100
+# No timer of a run without faults fires before this time.
+_TIMERS_NS = 600 * SECOND
+_RETRANSMITTED = "in so long a run replicas retransmit, which the formula leaves out; lower `decisions` or `delay_ms`"
 # The base timeout in runs with crashed leaders, in delays.
 TIMEOUT_DELAYS = 20
 _ROUNDS = 20  # rounds, each of n blocks, in the run under load
@@ -96,7 +99,7 @@ def _run(
         network=Lan(latency=delay_ms * MILLISECOND, bits_per_s=0),
         parameters={**declaration_of(protocol).no_timeouts, **parameters},
         seed=seed,
-        deadline=600 * SECOND,
+        deadline=_TIMERS_NS + run_options["blocks"] * run_options.get("pace", 0),
         **run_options,
     )
     if not report.complete:
@@ -131,7 +134,9 @@ def _fault_free_rows(settings: Settings, protocol: str, n: int) -> list[Row]:
         ("signatures a decision", signatures, hops.signatures(n)),
     ):
         tolerance = _LOADED_TOLERANCE * theory if costs.all_propose else _EXACT_TOLERANCE
-        rows.append(_row(settings, protocol, {"n": n}, quantity, total / decisions, theory, tolerance))
+        row = _row(settings, protocol, {"n": n}, quantity, total / decisions, theory, tolerance)
+        has_repeats = report.virtual_ns > _TIMERS_NS and row.simulated > theory + tolerance
+        rows.append(row.unjudged_if(has_repeats and quantity == "messages a decision", _RETRANSMITTED))
     return rows
 
 

@@ -115,6 +115,10 @@ def _revenue_rows(settings: Settings, search: "Search", alpha: float, gamma: flo
     seed, blocks = settings.seed, settings.whole("blocks")
     gap = best.bound - best.revenue
     share, error = execute(best, blocks, point_seed(seed, alpha, gamma))
+    # A policy for short races earns less than the paper's optimum. Its execution is then compared only with its own
+    # computed revenue, and the next row compares that with the paper.
+    optimum = published("optimal-revenue", point)
+    is_cut_short = optimum is not None and best.revenue < optimum.value - optimum.rounding <= best.bound
     # `compare` takes a value and its interval. It passes if the value is within `tolerance` of both references,
     # `published` and `closed_form`, as far as they are given. `grounds` explains the tolerance in the report.
     executed = compare(
@@ -122,7 +126,7 @@ def _revenue_rows(settings: Settings, search: "Search", alpha: float, gamma: flo
         point,
         share,
         share_interval(share, error, blocks),
-        published=published("optimal-revenue", point),
+        published=None if is_cut_short else optimum,
         closed_form=best.revenue,
         tolerance=sampling_tolerance(error) + gap + 1 / blocks,  # the last term is the share of a single block
         grounds=describe_tolerance(error, f"{BATCHES} batches + distance of the bounds"),
@@ -136,7 +140,7 @@ def _revenue_rows(settings: Settings, search: "Search", alpha: float, gamma: flo
         point,
         best.revenue,
         (best.revenue, best.bound),
-        published=published("optimal-revenue", point) or (alpha / (1 - alpha) if gamma == 1 else None),
+        published=optimum or (alpha / (1 - alpha) if gamma == 1 else None),
         tolerance=gap,
         grounds="distance of the bounds",
         trials=0,

@@ -27,6 +27,8 @@ RULE, BEST, _VERSUS_RANDOM_TIES = (
     "revenue, at most that under random ties",
 )
 _AUTHORS = "revenue in the authors' model"
+# By k: the share from which an overflow in the authors' code raises their figures by about the tolerance or more.
+_OVERFLOW_FROM_ALPHA = {1: 0.4, 2: 0.4}
 _NOTE = (
     "The authors' model simplifies uncles in two places. The best attack on the rule itself earns more than their "
     "figures at large shares. With k below 3, an overflow in their code raises some references beyond the tolerance "
@@ -50,7 +52,9 @@ def run(settings: Settings, progress: Progress) -> Result:
         best = searches[k].attack(alpha, depth, threshold=False)
         authors_revenue = simplified[k].attack(alpha, depth, threshold=False).revenue
         authors_solution = published("publish-or-perish-revenue", point)  # None if the point has no reference
-        rows.append(computed_row(_AUTHORS, point, authors_revenue, authors_solution, seed))
+        row = computed_row(_AUTHORS, point, authors_revenue, authors_solution, seed)
+        is_inflated = alpha >= _OVERFLOW_FROM_ALPHA.get(k, 1)
+        rows.append(row.unjudged_if(is_inflated, "the overflow in the authors' code raises the reference"))
         if printed := published("publish-or-perish-printed", point):
             rows.append(computed_row(f"{_AUTHORS}, as printed", point, authors_revenue, printed, seed))
         # The optimal attack earns between `best.revenue` and `best.bound`.

@@ -22,6 +22,7 @@ from raclette.lab.experiments.statistics import (
     ratio_and_error,
     sampling_tolerance,
     share_interval,
+    unless_races_outlast_batches,
 )
 from raclette.lab.figures import Axis, Figure, Layer, Line
 
@@ -77,7 +78,7 @@ def measured_row(
 ) -> Row:
     """Compare a simulated revenue with the `published` one and the search's `computed` one; each given must agree."""
     share, error = measured
-    return compare(
+    row = compare(
         quantity,
         at,
         share,
@@ -91,6 +92,7 @@ def measured_row(
         origin=origin,
         source=source,
     )
+    return unless_races_outlast_batches(row, at["alpha"])
 
 
 def executed_row(

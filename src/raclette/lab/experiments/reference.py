@@ -40,6 +40,8 @@ failed. `--out` writes each figure as a page, a picture and a table.
 - **Tolerances** are fixed in advance. Unless a row says otherwise, chance exceeds them once in 16,000 comparisons: four
   standard errors if theory gives the variance, else Student's quantile (4.4 for 50 batches, 8.5 for 8 runs, 33 for 4).
   The mean wait in `responsiveness` is skewed, so its tolerance is larger above the formula than below it.
+- **Unjudged rows** have no reference, or settings at which it says nothing: the sample is too small, or an assumption
+  of the theory does not hold. For such settings, a note below the table gives the reason (`why_unjudged` in JSON).
 - **Intervals** are 95 %, by Student's t or batch means. Exact values, maxima and single runs have none.
 - **Seeds** give the same rows on every [tested system](../start/versions.md#where-seeds-are-tested).
   Each grid point has its own draws, the same in any grid. Rows at one
@@ -78,7 +80,7 @@ authors' process drops the uncle of a withheld block, and counts an uncle for th
 The rows "in the authors' model" adopt both simplifications to explain that difference, so they are no blind test.
 `raclette lab attack` makes neither, and the rule's engines pay what it computes.
 
-**With `--set k=1` or `k=2`, rows at large shares fail.** In the authors' code, a difference in weight
+**With `--set k=1` or `k=2`, rows at large shares are unjudged.** In the authors' code, a difference in weight
 above the longest race overflows into the attacker's number of blocks, which raises their figures. At depth 8 and a
 share of 0.48 it gives 0.7270 and 0.6631; without the overflow 0.7123 and 0.6396; the search 0.7123 and 0.6397.
 

@@ -30,6 +30,7 @@ from raclette.lab.experiments.statistics import (
     ratio_and_error,
     sampling_tolerance,
     share_interval,
+    unless_races_outlast_batches,
 )
 from raclette.lab.figures import Axis, Figure, Layer, Line
 
@@ -148,7 +149,7 @@ def _row(
     quantity: str, point: dict[str, float], share: float, error: float, theory: float, blocks: int, seed: int
 ) -> Row:
     """Return a row that passes if the revenue `share` is within a tolerance of `theory`, which `grounds` explains."""
-    return compare(
+    row = compare(
         quantity,
         point,
         share,
@@ -161,6 +162,7 @@ def _row(
         seed=seed,
         source=str(EYAL_SIRER),
     )
+    return unless_races_outlast_batches(row, point["alpha"])
 
 
 def _threshold_row(settings: Settings, gamma: float) -> Row:
@@ -246,6 +248,7 @@ EXPERIMENT = Experiment(
             10_000_000,
             quick=2_000,
             whole=True,
+            least_nonzero=BATCHES,
         ),
         Parameter("world_blocks", "blocks mined by real engines", 5_000, 0, 10_000_000, quick=800, whole=True),
     ),

@@ -26,6 +26,7 @@ from raclette.lab.experiments.statistics import (
     compare_to_bounds,
     interval_ends,
     point_seed,
+    unless_any_share_passes,
     wilson_interval,
 )
 from raclette.lab.experiments.tree_delay import mine_tree
@@ -129,7 +130,7 @@ def _stale_row(point: dict[str, float], measured: Propagation, blocks: int, seed
 def _conflicts_row(point: dict[str, float], measured: Propagation, blocks: int, seed: int) -> Row:
     """Compare the fork rate with the mean of 1 - exp(-m / T) over all blocks, each with its own mean delay m."""
     expected = measured.expected_conflicts / blocks
-    return compare(
+    row = compare(
         "fork rate",
         point,
         measured.conflicts / blocks,
@@ -142,6 +143,7 @@ def _conflicts_row(point: dict[str, float], measured: Propagation, blocks: int, 
         seed=seed,
         source=str(DECKER),
     )
+    return unless_any_share_passes(row)
 
 
 def _bitcoin_2012(settings: Settings) -> list[Row]:

@@ -8,6 +8,8 @@ An experiment typically takes three steps at each *point*, a combination of its 
 3. `compare` or `compare_to_bounds` returns a `Row` of the report, with a verdict. Their arguments `interval` (the error
    bar), `grounds` (the reason for the tolerance), `trials` (the sample size), `origin` (the kind of reference) and
    `source` (its citation) are only reported, and do not affect the verdict.
+
+Where settings leave a reference's assumptions, or make the sample too small, `Row.unjudged_if` withholds the verdict.
 """
 
 import struct
@@ -25,6 +27,8 @@ SIGMAS = 4.0
 _LEVEL = erf(SIGMAS / sqrt(2))
 # Batches that a run is cut into where its error is estimated from itself.
 BATCHES = 50
+# The fewest expected hits with which a count is taken to be normally distributed.
+EXPECTED_HITS_MIN = 5
 # Terms of Kolmogorov's series; they fall off like exp(-k**2).
 _KOLMOGOROV_TERMS = 100
 
@@ -223,3 +227,26 @@ def compare_to_bounds(
         seed=seed,
         source=source,
     )
+
+
+def unless_any_share_passes(row: Row) -> Row:
+    """Withhold the verdict of a row that measures a share, if no value from 0 to 1 could fail."""
+    references = [value for value in (row.published, row.closed_form) if value is not None]
+    zero_passes = row.relation == "at most" or all(value <= row.tolerance for value in references)
+    one_passes = row.relation == "at least" or all(1 - value <= row.tolerance for value in references)
+    is_empty_bound = row.relation == "at most" and all(value >= 1 for value in references)
+    advice = "the bound is 1 or more at these settings" if is_empty_bound else "use a larger sample"
+    return row.unjudged_if(
+        row.verdict == PASS and zero_passes and one_passes, f"every share from 0 to 1 would pass; {advice}"
+    )
+
+
+def unless_races_outlast_batches(row: Row, alpha: float) -> Row:
+    """Withhold the verdict on a share of `row.trials` blocks, if they are too few for the attacker's share `alpha`.
+
+    The attacker's lead is a random walk with the drift 1 - 2 alpha, so its long races take about 1 / (1 - 2 alpha)**2
+    blocks. Shorter batches miss these races or share them, and so understate the standard error.
+    """
+    needed = round(BATCHES / (1 - 2 * alpha) ** 2)
+    reason = f"{row.trials:,} blocks are too few for the races at a share of {alpha:g}; use at least {needed:,}"
+    return unless_any_share_passes(row.unjudged_if(row.trials < needed, reason))

@@ -29,6 +29,7 @@ from raclette.lab.experiments.statistics import (
     describe_tolerance,
     point_seed,
     sampling_tolerance,
+    unless_races_outlast_batches,
 )
 from raclette.lab.figures import Axis, Figure, Heatmap, Points
 
@@ -140,7 +141,7 @@ def _rows(
         trials=blocks,
         seed=seed,
     )
-    return [*rows, bounds_row]
+    return [*rows, unless_races_outlast_batches(bounds_row, alpha)]
 
 
 def _figures(settings: Settings, best: dict[tuple[float, float], tuple[str, float]]) -> tuple[Figure, ...]:

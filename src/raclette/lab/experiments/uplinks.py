@@ -11,7 +11,7 @@ from raclette.lab.experiments.costs import declared_costs
 from raclette.lab.experiments.plots import points, select_rows
 from raclette.lab.experiments.statistics import compare_to_bounds, slope
 from raclette.lab.figures import Axis, Figure
-from raclette.primitives.errors import InvariantBroken
+from raclette.primitives.errors import ConfigError, InvariantBroken
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import declaration_of
 
@@ -21,6 +21,14 @@ ITEM_BYTES = 250  # the size of a transaction, which the simulator calls an item
 _COSTS = declared_costs()  # by protocol; only those that declare their costs are measured
 # The tolerance of the log-log slope of throughput over n - 1. It allows for delays, which do not depend on n.
 TOLERANCE = 0.2
+# The uplinks limit the throughput if sending a block to all replicas takes at least this many message delays.
+_SENDING_DELAYS_MIN = 5
+# With fewer blocks, a run's start and end decide the slope; with fewer transactions in each, votes and headers do.
+_BLOCKS_MIN, _ITEMS_MIN = 10, 100
+# A run ends before the protocols' longest timeouts.
+_DEADLINE_S = 600
+# The most message delays that a decision of a measured protocol takes.
+_DECISION_DELAYS = 5
 
 
 def run(settings: Settings, progress: Progress) -> Result:
@@ -31,9 +39,10 @@ def run(settings: Settings, progress: Progress) -> Result:
         progress(number / len(_COSTS), protocol)
         measured = [_throughput_row(settings, protocol, n) for n in sizes]
         rows += measured
-        if len(sizes) > 1:
+        if len(set(sizes)) > 1:
             log_slope = slope([log(n - 1) for n in sizes], [log(row.simulated) for row in measured])
-            rows.append(_slope_row(settings, protocol, log_slope))
+            reason = _why_no_slope(settings, protocol, log_slope)
+            rows.append(_slope_row(settings, protocol, log_slope).unjudged_if(bool(reason), reason))
     return Result(tuple(rows), (_figure(rows),))
 
 
@@ -55,9 +64,17 @@ def _throughput_row(settings: Settings, protocol: str, n: int) -> Row:
         network=Lan(latency=settings.whole("delay_ms") * MILLISECOND, bits_per_s=bits_per_s),
         parameters=declaration_of(protocol).no_timeouts,
         seed=settings.seed,
-        deadline=600 * SECOND,
+        deadline=_DEADLINE_S * SECOND,
     )
     if not report.complete:
+        blocks = settings.whole("blocks")
+        estimate_s = blocks * (_sending_s(settings, n) + _DECISION_DELAYS * settings.whole("delay_ms") / 1000)
+        if 2 * estimate_s > _DEADLINE_S:  # the estimate leaves out votes and idle uplinks
+            raise ConfigError(
+                f"blocks: {n} replicas of {protocol} cannot decide {blocks:,} blocks within a run's {_DEADLINE_S} "
+                f"simulated seconds at mbit_s = {settings.whole('mbit_s')}; lower blocks, items, n or delay_ms, or "
+                "raise mbit_s"
+            )
         raise InvariantBroken(f"{n} replicas of {protocol} did not finish")
     # The run lasts from the submission at `WORK_START` until the last replica has finalised the last block.
     ended = max(decision.settled[-1] for decision in report.decisions)
@@ -76,6 +93,27 @@ def _throughput_row(settings: Settings, protocol: str, n: int) -> Row:
         seed=settings.seed,
         source=str(DANEZIS),
     )
+
+
+def _sending_s(settings: Settings, n: int) -> float:
+    """Return the seconds in which an uplink sends one full block to the other replicas."""
+    return (n - 1) * settings.whole("items") * ITEM_BYTES * 8 / (settings.whole("mbit_s") * 1_000_000)
+
+
+def _why_no_slope(settings: Settings, protocol: str, measured: float) -> str:
+    """Say why the paper's slope does not apply at these settings, or return "" if it does."""
+    sizes = settings.wholes("n")
+    if _sending_s(settings, min(sizes)) < _SENDING_DELAYS_MIN * settings.whole("delay_ms") / 1000:
+        return "delays limit the throughput here, not uplinks; lower `mbit_s` or `delay_ms`, or raise `items`"
+    if settings.whole("blocks") < _BLOCKS_MIN or settings.whole("items") < _ITEMS_MIN:
+        return f"the load is too small; set `blocks` to at least {_BLOCKS_MIN} and `items` to at least {_ITEMS_MIN}"
+    if _COSTS[protocol].all_propose:
+        if max(sizes) - 1 < 2 * (min(sizes) - 1):
+            return "the sizes are too close to even out the proposers' unequal loads; double the largest `n`"
+        capacity_slope = slope([log(n - 1) for n in sizes], [log(n / (n - 1)) for n in sizes])
+        if capacity_slope - TOLERANCE <= measured < -TOLERANCE:
+            return f"the capacity of n / (n - 1) uplinks itself has a slope of {capacity_slope:.2f} here; raise `n`"
+    return ""
 
 
 def _slope_row(settings: Settings, protocol: str, measured: float) -> Row:

@@ -9,7 +9,8 @@ is reverted, depends on the share f of the weight that Byzantine voters (*liars*
 
 `Spenders` simulates full nodes with a partition every minute and liars that vote and pay twice, and then audits the
 chain by re-execution from genesis. The experiment requires a clean audit at every quorum, no reverted block or double
-spend from the safe quorum on, and some reverted block below 1/2. Stalls are only counted.
+spend from the safe quorum on, and some reverted block below 1/2 if a partition left a quorum on both sides. Stalls are
+only counted.
 
 A `Row` is one measurement with its verdict: `compare_to_bounds` and `compare` take its name, parameters, value and 95 %
 interval (a single point for a count), and `grounds` explains the verdict. BAL-n are rules of spec/ballot.md.
@@ -26,6 +27,8 @@ from raclette.lab.report.statistics import pooled_share
 from raclette.primitives.errors import ConfigError
 from raclette.protocols.ballot.lab.experiments.spenders import RunResult, Spenders, config_of
 from raclette.protocols.ballot.weights import band_weight
+from raclette.sim.config import SimConfig
+from raclette.sim.faults import Partition
 
 SAFETY = Paper("raclette docs ballot", "Safety by quorum")  # the document and section that the rows cite
 # Quorums are exact fractions in the protocol, so a setting is rounded to a fraction with at most this denominator.
@@ -47,19 +50,23 @@ def run(settings: Settings, progress: Progress) -> Result:
     quorums = [Fraction(quorum).limit_denominator(DENOMINATOR_MAX) for quorum in settings.numbers("quorum")]
     rows: list[Row] = []
     below_half: list[RunResult] = []
-    stalled = 0
+    stalled, must_fork = 0, False
     for index, quorum in enumerate(quorums):
         results: list[RunResult] = []
         for number in range(settings.whole("runs")):
             done = (index + number / settings.whole("runs")) / len(quorums)
             progress(done, f"quorum {quorum}, run {number + 1}")
-            results.append(_run_once(settings, quorum, number))
+            config = _config_of_run(settings, quorum, number)
+            must_fork |= _both_sides_can_elect(config, quorum, settings.whole("voting_version"))
+            results.append(Spenders(config, settings.wholes("confirmations")).measure())
         rows += _rows_of_quorum(settings, quorum, results)
         stalled += sum(1 for result in results if result.stalled)
         if quorum < HALF:
             below_half += results
     if below_half:
-        rows.append(_low_quorum_row(settings, below_half))
+        row = _low_quorum_row(settings, below_half)
+        reason = "no partition left an honest quorum on both sides; lower `quorum`, or raise `blocks` or `runs`"
+        rows.append(row.unjudged_if(not must_fork and not row.simulated, reason))
     notes = (_describe_conditions(settings), f"Runs that did not go on to the end: {stalled}.")
     return Result(tuple(rows), (_figure(settings, rows),), notes)
 
@@ -79,11 +86,11 @@ def _describe_conditions(settings: Settings) -> str:
     )
 
 
-def _run_once(settings: Settings, quorum: Fraction, number: int) -> RunResult:
+def _config_of_run(settings: Settings, quorum: Fraction, number: int) -> SimConfig:
     nodes, liars = settings.whole("nodes"), settings.whole("liars")
     # Version 1 assumes the liars' real share, up to the most that it accepts with this quorum.
     faults = min(liar_share(nodes, liars, version=1), max(Fraction(0), 2 * quorum - 1))
-    config = config_of(
+    return config_of(
         quorum,
         nodes=nodes,
         liars=liars,
@@ -92,7 +99,17 @@ def _run_once(settings: Settings, quorum: Fraction, number: int) -> RunResult:
         blocks=settings.whole("blocks"),
         seed=point_seed(settings.seed, float(quorum), number),
     )
-    return Spenders(config, settings.wholes("confirmations")).measure()
+
+
+def _both_sides_can_elect(config: SimConfig, quorum: Fraction, version: int) -> bool:
+    """Return whether, in some partition, the honest voters of each side exceed the quorum."""
+    turnout = [1 if version == 1 else 1 + node for node in range(config.nodes)]  # version 1 counts voters, 2 stake
+    needed = quorum * sum(turnout)
+    return any(
+        all(sum(turnout[node] for node in side if node not in config.liars) > needed for side in fault.groups)
+        for fault in config.faults
+        if isinstance(fault, Partition)
+    )
 
 
 def liar_share(nodes: int, liars: int, version: int) -> Fraction:
@@ -121,7 +138,9 @@ def _rows_of_quorum(settings: Settings, quorum: Fraction, results: Sequence[RunR
     for confirmations in settings.wholes("confirmations"):
         # A double spend succeeds if an honest node saw one payment this deep, and the surviving chain has the other.
         hits = [result.succeeded[confirmations] for result in results]
-        rows.append(_rate_row(settings, double_spend_label(confirmations), at, hits, attempted, quorum))
+        row = _rate_row(settings, double_spend_label(confirmations), at, hits, attempted, quorum)
+        is_untested = not any(hits) and not any(one.attempted and one.blocks >= confirmations for one in results)
+        rows.append(row.unjudged_if(is_untested, "no double spend got that many confirmations; raise `blocks`"))
     # `broken` describes a run's safety violations; the first of each run is quoted.
     violations = sum(len(result.broken) for result in results)
     details = "; ".join(detail for result in results for detail in result.broken[:1])

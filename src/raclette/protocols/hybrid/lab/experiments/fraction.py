@@ -34,12 +34,13 @@ from raclette.lab.experiments.statistics import (
     interval_ends,
     mean_and_error,
     sampling_tolerance,
+    unless_races_outlast_batches,
     wilson_interval,
 )
 from raclette.lab.figures import Axis, Figure, Layer, Line, Points
 from raclette.lab.report.statistics import batched_share
 from raclette.protocols.hybrid.fruits import RECENCY
-from raclette.protocols.hybrid.lab.experiments.fruits import Attack, Chain, simulate
+from raclette.protocols.hybrid.lab.experiments.fruits import Attack, Chain, deep_fork_gain, simulate
 from raclette.protocols.hybrid.snail_chain import SEGMENT_WINDOWS
 
 HYBRID = Paper(
@@ -58,6 +59,8 @@ _GAMMA = 1.0  # the share of honest miners that build on the attacker's block in
 # `validators` makes four nodes the first committee, the one under test; `committee_size` is for elected ones.
 _FULL_NODE_PARAMETERS = {"block_interval_s": 1, "committee_size": 60, "stable_depth": 3, "validators": 4}
 _STREAM_BLOCKS, _STREAM_FRUITS = 11_000, 12_000
+# Two equivocating members fork about four runs of five, so fewer runs than this often show no fork.
+_FORK_RUNS_MIN = 3
 # Steps of the bisection in `crossing`.
 _STEPS = 9
 # Tolerance of the share that this bisection finds. It covers sampling error, the skewness of finite committees, and the
@@ -146,6 +149,7 @@ def _rows_for_share(settings: Settings, number: int, rho: float, sizes: tuple[in
         rows.append(_chance_row(settings, "blocks: P(a third)", rho, seats, drawn.bad / committees, drawn))
     segments = settings.whole("segments")
     best = best_segment(seed, number, rho, segments)
+    noise = SIGMAS * (rho * (1 - rho) / (SEGMENT_WINDOWS * _WINDOW * _FRUITS)) ** 0.5
     rows.append(
         compare_to_bounds(
             "fruits: share of the best segment",
@@ -153,11 +157,14 @@ def _rows_for_share(settings: Settings, number: int, rho: float, sizes: tuple[in
             best,
             (best, best),  # a maximum, without an interval
             at_most=by_fruits(rho),
-            tolerance=SIGMAS * (rho * (1 - rho) / (SEGMENT_WINDOWS * _WINDOW * _FRUITS)) ** 0.5,
+            tolerance=noise,
             grounds="4 standard errors of a segment's fruits",
             trials=segments,
             seed=seed,
             source=str(HYBRID),
+        ).unjudged_if(
+            deep_fork_gain(rho, _DEPTH, SEGMENT_WINDOWS * _WINDOW) > noise / 2,
+            f"the bound assumes no forks deeper than {_DEPTH}, but a share of {rho:g} makes them; lower `rho`",
         )
     )
     rows += [
@@ -169,7 +176,7 @@ def _rows_for_share(settings: Settings, number: int, rho: float, sizes: tuple[in
 
 
 def _share_of_blocks(settings: Settings, rho: float, seats: int, drawn: CommitteeStats) -> Row:
-    return compare(
+    row = compare(
         "blocks: share of the seats",
         {"rho": rho},
         drawn.share,
@@ -181,6 +188,9 @@ def _share_of_blocks(settings: Settings, rho: float, seats: int, drawn: Committe
         trials=seats * drawn.committees,
         seed=settings.seed,
         source=str(BACKBONE),
+    )
+    return unless_races_outlast_batches(row, rho).unjudged_if(
+        by_blocks(rho) * row.trials < BATCHES, "too few of the seats are the attacker's; raise `committees` or `seats`"
     )
 
 
@@ -261,7 +271,12 @@ def _full_node_rows(settings: Settings) -> list[Row]:
     two = {"seats": 4, "liars": 2}, forks_with_two / runs, wilson_interval(forks_with_two, runs)
     return [
         compare_to_bounds(quantity, *one, at_most=0.0, grounds=tolerated, **common),
-        compare_to_bounds(quantity, *two, at_least=1 / runs, grounds="one fork shows that the bound is met", **common),
+        compare_to_bounds(
+            quantity, *two, at_least=1 / runs, grounds="one fork shows that the bound is met", **common
+        ).unjudged_if(
+            not forks_with_two and runs < _FORK_RUNS_MIN,
+            f"not every run forks; set `runs` to at least {_FORK_RUNS_MIN}",
+        ),
     ]
 
 

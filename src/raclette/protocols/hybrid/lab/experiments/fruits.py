@@ -13,10 +13,13 @@ It mines selfishly (Eyal and Sirer), hoards fruits, censors honest fruits, or do
 compared with the smaller of the paper's bounds, the whole chain with (1 + delta) alpha. As controls, three chains with
 one rule broken must exceed the bound.
 
+The theorem assumes that forks are shallower than kappa, and that a segment is long enough to even out chance. Rows at
+other settings have no verdict.
+
 A `Row` is one measurement with its verdict: `at` holds its parameters, and `grounds` explains its tolerance.
 """
 
-from math import ceil, sqrt
+from math import ceil, inf, sqrt
 from typing import TYPE_CHECKING, NamedTuple
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
@@ -24,14 +27,17 @@ from raclette.lab.experiments.plots import points, select_rows
 from raclette.lab.experiments.selfish import EYAL_SIRER, revenue
 from raclette.lab.experiments.statistics import (
     BATCHES,
+    SIGMAS,
     compare,
     compare_to_bounds,
     confidence_interval,
     describe_tolerance,
     ratio_and_error,
     sampling_tolerance,
+    unless_races_outlast_batches,
 )
 from raclette.lab.figures import Axis, Figure, Layer, Line
+from raclette.primitives.errors import ConfigError
 from raclette.protocols.hybrid.fruits import FRUITS_MAX, FRUITS_PER_BLOCK_MAX, RECENCY
 
 if TYPE_CHECKING:
@@ -85,10 +91,31 @@ def segment_bound(alpha: float, delta: float) -> float:
     return min(1 - (1 - delta) * (1 - alpha), (1 + 3 * delta) * alpha)
 
 
+def deep_fork_gain(alpha: float, depth: int, blocks: float) -> float:
+    """Estimate the share of fruits that a selfish miner may gain from forks deeper than `depth`, in so many blocks.
+
+    From a lead of two, SM1 orphans k + 1 honest blocks with the chance Catalan(k) alpha^k (1 - alpha)^(k + 1). The
+    fruits of k - depth of them hang from that branch, and are lost. The estimate takes the mean loss plus four standard
+    deviations; for infinitely many blocks, that is the mean.
+    """
+    honest = 1 - alpha
+    # A cycle lasts from one agreed head to the next, and reaches a lead of two with the chance alpha^2.
+    honest_per_cycle = honest + alpha * honest * (1 + honest) + alpha**2 * honest / (honest - alpha)
+    chance, k = alpha**2 * honest / honest_per_cycle, 0
+    mean = variance = 0.0  # of the loss, for each honest block
+    while chance > 1e-18:
+        mean += chance * max(0, k - depth)
+        variance += chance * max(0, k - depth) ** 2
+        chance *= alpha * honest * 2 * (2 * k + 1) / (k + 2)
+        k += 1
+    lost = min(1.0, mean + SIGMAS * sqrt(variance / (honest * blocks)))
+    return alpha / (alpha + honest * (1 - lost)) - alpha
+
+
 def simulate(
     seed: int, stream: int, alpha: float, gamma: float, chain: Chain, attack: Attack, segments: int
 ) -> AttackerShares:
-    """Simulate a chain of `segments` segments."""
+    """Simulate a chain of `segments` segments. Raises ConfigError if the surviving fruits fill none."""
     import numpy as np
 
     from raclette.lab.experiments.jit.draws import stream_key, threshold
@@ -113,7 +140,13 @@ def simulate(
     )
     # Leave out the last window: some fruits that were found during it are not included yet.
     end = height - chain.window if chain.window < _ENDLESS else height
-    return measure(world.chain[1 : end + 1].astype(np.int64), chain.segment)
+    settled = world.chain[1 : max(0, end) + 1].astype(np.int64)
+    if settled[:, 1:].sum() < chain.segment:
+        raise ConfigError(
+            f"segments: against an attacker with {alpha:g}, the fruits that remain of {segments} segments do not fill "
+            "one; raise segments, or lower the attacker's share"
+        )
+    return measure(settled, chain.segment)
 
 
 def measure(blocks: "np.ndarray", segment: int) -> AttackerShares:
@@ -162,37 +195,55 @@ class _Grid:
         share, error = earned.blocks
         theory = revenue(at["alpha"], at["gamma"])
         trials = self.chain.segment * self.segments // self.chain.fruits
-        self.rows.append(
-            compare(
-                "share of blocks, blocks withheld",
-                at,
-                share,
-                confidence_interval(share, error),
-                published=theory,
-                closed_form=theory,
-                tolerance=sampling_tolerance(error) + 1 / trials,  # plus one block's share
-                grounds=describe_tolerance(error, f"{BATCHES} batches"),
-                trials=trials,
-                seed=self.seed,
-                source=str(EYAL_SIRER),
-            )
+        row = compare(
+            "share of blocks, blocks withheld",
+            at,
+            share,
+            confidence_interval(share, error),
+            published=theory,
+            closed_form=theory,
+            tolerance=sampling_tolerance(error) + 1 / trials,  # plus one block's share
+            grounds=describe_tolerance(error, f"{BATCHES} batches"),
+            trials=trials,
+            seed=self.seed,
+            source=str(EYAL_SIRER),
         )
+        self.rows.append(unless_races_outlast_batches(row, at["alpha"]))
 
     def add_fruit_rows(self, attack: str, at: dict[str, float], earned: AttackerShares, *, whole: bool = True) -> None:
         """Add the rows that bound the share of fruits in the worst segment and, if `whole`, in the whole chain."""
         alpha = at["alpha"]
         if whole:
-            self._add_bound_row(f"share of fruits, {attack}", at, *earned.fruits, at_most=(1 + self.delta) * alpha)
+            row = self._bound_row(f"share of fruits, {attack}", at, *earned.fruits, at_most=(1 + self.delta) * alpha)
+            self.rows.append(self._within_assumptions(row, fruits=self.chain.segment * self.segments))
         limit = segment_bound(alpha, self.delta)
         # The worst segment is a maximum and not a mean, so it has no standard error.
-        self._add_bound_row(f"worst segment, {attack}", at, earned.worst, error=0.0, at_most=limit)
+        row = self._bound_row(f"worst segment, {attack}", at, earned.worst, error=0.0, at_most=limit)
+        self.rows.append(self._within_assumptions(row, fruits=self.chain.segment))
+
+    def _within_assumptions(self, row: Row, fruits: int) -> Row:
+        """Withhold the verdict on a share of so many `fruits`, if deep forks or chance can exceed its bound."""
+        assert row.published is not None
+        alpha, depth = row.parameters["alpha"], self.chain.depth
+        margin = row.published - alpha - SIGMAS * sqrt(alpha * (1 - alpha) / fruits)
+        row = row.unjudged_if(margin < 0, f"among {fruits:,} fruits, chance alone can exceed the bound; raise `depth`")
+        withholds_blocks = "gamma" in row.parameters
+        return row.unjudged_if(
+            withholds_blocks and deep_fork_gain(alpha, depth, fruits / self.chain.fruits) > margin,
+            f"the theorem assumes no forks deeper than {depth}, but a share of {alpha:g} makes them; raise `depth`",
+        )
 
     def add_control_row(self, broken: str, at: dict[str, float], earned: AttackerShares) -> None:
-        """Require that a chain with a broken rule exceeds the bound."""
-        limit = segment_bound(at["alpha"], self.delta)
-        self._add_bound_row(f"must be unfair: {broken}", at, earned.worst, error=0.0, at_least=limit)
+        """Require that a chain with a broken rule exceeds the bound, if the attacker is strong enough for that."""
+        alpha = at["alpha"]
+        limit = segment_bound(alpha, self.delta)
+        row = self._bound_row(f"must be unfair: {broken}", at, earned.worst, error=0.0, at_least=limit)
+        # The mildest of the broken rules is a depth of 0.
+        is_too_weak = alpha + deep_fork_gain(alpha, depth=0, blocks=inf) < limit
+        reason = f"a share of {alpha:g} gains less than delta allows; raise `broken_alpha` or lower `delta`"
+        self.rows.append(row.unjudged_if(is_too_weak and earned.worst < limit, reason))
 
-    def _add_bound_row(
+    def _bound_row(
         self,
         quantity: str,
         at: dict[str, float],
@@ -201,23 +252,21 @@ class _Grid:
         *,
         at_most: float | None = None,
         at_least: float | None = None,
-    ) -> None:
-        """Add a row that checks `share` against a bound. The bound includes delta, so there is no further tolerance."""
+    ) -> Row:
+        """Check `share` against a bound. The bound includes delta, so there is no further tolerance."""
         fair = at_least is None
-        self.rows.append(
-            compare_to_bounds(
-                quantity,
-                at,
-                share,
-                confidence_interval(share, error),
-                at_most=at_most,
-                at_least=at_least,
-                tolerance=0.0,
-                grounds="none: delta is the room" if fair else "a chain without this rule must break the bound",
-                trials=self.chain.segment * self.segments,
-                seed=self.seed,
-                source=str(FAIRNESS if fair else SEGMENTS),
-            )
+        return compare_to_bounds(
+            quantity,
+            at,
+            share,
+            confidence_interval(share, error),
+            at_most=at_most,
+            at_least=at_least,
+            tolerance=0.0,
+            grounds="none: delta is the room" if fair else "a chain without this rule must break the bound",
+            trials=self.chain.segment * self.segments,
+            seed=self.seed,
+            source=str(FAIRNESS if fair else SEGMENTS),
         )
 
 

@@ -190,7 +190,7 @@ def run(settings: Settings, progress: Progress) -> Result:
         # match the prediction would force the slope to be zero.
         residuals = sorted((wait.ms - wait.delays * delay) / delay for wait in waits)
         samples += [(interval, residual) for residual in residuals[: ceil(_MATCHING_SHARE_MIN * len(waits))]]
-    if len(intervals_s) > 1:
+    if len(set(intervals_s)) > 1:
         rows.append(_slope_row(settings, samples))
     nakamoto_rows = []
     for number, interval in enumerate(intervals_s):
@@ -199,7 +199,7 @@ def run(settings: Settings, progress: Progress) -> Result:
         waits = measure("nakamoto", delays_ms[0], interval, blocks, point_seed(settings.seed, interval))
         rows.append(_nakamoto_row(settings, delays_ms[0], interval, [wait.ms / 1000 for wait in waits]))
         nakamoto_rows.append(rows[-1])
-    if len(intervals_s) > 1:
+    if len(set(intervals_s)) > 1:
         rows.append(_nakamoto_slope(settings, nakamoto_rows))
     return Result(tuple(rows), (_figure_by_delay(settings, rows), _figure_by_interval(settings, rows)))
 

@@ -16,6 +16,7 @@ from raclette.lab.experiments.statistics import compare, compare_to_bounds, slop
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols.committee import VALIDATORS_MAX
 from raclette.protocols.pbft import DECLARATION
 from raclette.protocols.pbft.lab.costs import COSTS
 
@@ -30,8 +31,11 @@ _PARAMETERS = {
     **DECLARATION.no_timeouts,
 }
 DELAYS = 3
-# Time between two decisions, in message delays: so long that one is over before the next is proposed.
-_DELAYS_BETWEEN_DECISIONS = 100
+# Time between two decisions, in message delays: so long that one is over before the next is proposed, and so
+# short that the longest run ends before a timeout.
+_DELAYS_BETWEEN_DECISIONS = 5
+# The replicas' greetings must arrive before work starts, after a second; else the primary repeats its first proposal.
+_DELAY_MAX_MS = 999
 # Allowed distance of the log-log slope from 2. Yin et al. state O(n^2), and the linear term raises the slope.
 _SLOPE_TOLERANCE = 0.15
 # The slope is reported only if the largest n is at least this many times the smallest.
@@ -134,9 +138,9 @@ EXPERIMENT = Experiment(
     papers=(CASTRO_LISKOV, YIN),
     parameters=(
         # Name, meaning, default, minimum and maximum; `quick` replaces the default in quick runs.
-        Parameter("n", "replicas", (4, 7, 10, 16, 31, 64, 100), 4, 400, quick=(4, 7, 16, 40), whole=True),
+        Parameter("n", "replicas", (4, 7, 10, 16, 31, 64, 100), 4, VALIDATORS_MAX, quick=(4, 7, 16, 40), whole=True),
         Parameter("decisions", "decisions in a run", 3, 1, 100, whole=True),
-        Parameter("delay_ms", "delay of every message (ms)", 10, 1, 1_000, whole=True),
+        Parameter("delay_ms", "delay of every message (ms)", 10, 1, _DELAY_MAX_MS, whole=True),
     ),
     run=run,
     # The parameters in which these runs differ from a new network; the result's notes quote them.

@@ -18,16 +18,27 @@ Two more try versions of a block under rules that the protocol rejects, and shou
 - *block hash*: the seed comes from the last block's hash (the planted bug S3).
 - *parent ticket*: tickets come from the parent's hash, as in the lottery's original design.
 
+Where theory predicts too small a gain for that, as with one try, these two are compared with the predicted share.
+
 The VRF is simulated, and there is no network. Tickets, seats and the real rules' seeds come from the protocol's code.
 """
 
 from collections.abc import Callable
-from math import log, sqrt
+from itertools import accumulate
+from math import comb, log, sqrt
+from typing import NamedTuple
 
 from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.statistics import SIGMAS, compare, compare_to_bounds, interval_ends
+from raclette.lab.experiments.statistics import (
+    EXPECTED_HITS_MIN,
+    SIGMAS,
+    compare,
+    compare_to_bounds,
+    interval_ends,
+    unless_any_share_passes,
+)
 from raclette.lab.figures import Axis, Bars, Figure
 from raclette.lab.report.statistics import batched_share
 from raclette.primitives.hashing import sha256
@@ -233,6 +244,23 @@ def _rows(settings: Settings, strategy: str, share: float, seats: list[float], b
                 trials=heights,
                 seed=settings.seed,
             )
+        elif (predicted := _predict(settings, quantity, share)).share - SIGMAS * predicted.error < share + noise:
+            # Chance could hide the gain under this rejected rule.
+            rows[quantity] = compare(
+                name,
+                row_parameters,
+                mean,
+                interval,
+                published=predicted.share,
+                tolerance=SIGMAS * predicted.error,
+                grounds="4 sigma of the draws; the predicted gain is too small to stand out",
+                source="the best of `tries` independent draws",
+                trials=heights,
+                seed=settings.seed,
+            ).unjudged_if(
+                share * heights < EXPECTED_HITS_MIN,
+                f"the attacker expects fewer than {EXPECTED_HITS_MIN} blocks to grind; raise `heights` or `share`",
+            )
         else:
             # Under a rule that the protocol rejects, the gain must stand out from the noise.
             grounds = "what the rule is for: without it the gain is beyond 4 sigma"
@@ -248,7 +276,31 @@ def _rows(settings: Settings, strategy: str, share: float, seats: list[float], b
                 trials=heights,
                 seed=settings.seed,
             )
-    return list(rows.values())
+    return [unless_any_share_passes(row) for row in rows.values()]
+
+
+class _Prediction(NamedTuple):
+    """The attacker's expected share in a run, and its standard error."""
+
+    share: float
+    error: float
+
+
+def _predict(settings: Settings, quantity: str, share: float) -> _Prediction:
+    """Predict the share of "blocks" under *parent ticket*, or of "seats" under *block hash*."""
+    tries, seats, heights = (settings.whole(name) for name in ("tries", "seats", "heights"))
+    if quantity == "blocks":
+        # A Markov chain of two states: after a block of its own, the attacker's stake counts `tries` times.
+        correlation = tries * share / (tries * share + 1 - share) - share
+        mean = share / (1 - correlation)
+        variance = mean * (1 - mean) * (1 + correlation) / (1 - correlation)
+    else:
+        # The seats are binomial after an honest block, and the greatest of `tries` such draws after the attacker's.
+        binomial = accumulate(comb(seats, won) * share**won * (1 - share) ** (seats - won) for won in range(seats))
+        more_than = [1 - (1 - share) * at_most - share * at_most**tries for at_most in binomial]
+        mean = sum(more_than) / seats
+        variance = sum((2 * won + 1) * chance for won, chance in enumerate(more_than)) / seats**2 - mean**2
+    return _Prediction(mean, sqrt(variance / heights))
 
 
 def abstaining(share: float, seats: int) -> dict[str, tuple[float, str]]:

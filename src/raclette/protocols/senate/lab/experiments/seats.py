@@ -10,7 +10,14 @@ from math import sqrt
 from raclette.chain.validator_registry import Member
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import points
-from raclette.lab.experiments.statistics import binomial_tolerance, compare, compare_to_bounds, wilson_interval
+from raclette.lab.experiments.statistics import (
+    EXPECTED_HITS_MIN,
+    binomial_tolerance,
+    compare,
+    compare_to_bounds,
+    unless_any_share_passes,
+    wilson_interval,
+)
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import IdealSignatures, Lot
@@ -32,7 +39,7 @@ def chi_square_point(degrees: int) -> float:
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Return a row for each holder's seats and blocks, and two for chi-square."""
+    """Return a row for each holder's seats and blocks, and two for chi-square if there are several holders."""
     stakes, seats, heights = settings.wholes("stakes"), settings.whole("seats"), settings.whole("heights")
     seat_counts, block_counts = count(stakes, seats, heights, settings.seed, progress)
     rows = [
@@ -87,6 +94,9 @@ def _rows(settings: Settings, quantity: str, stakes: tuple[int, ...], counts: li
                 source=str(DESIGN),
             )
         )
+    rows = [unless_any_share_passes(row) for row in rows]
+    if len(stakes) == 1:  # chi-square has no degree of freedom
+        return rows
     expected = [trials * stake / total for stake in stakes]
     chi_square = sum((hits - mean) ** 2 / mean for hits, mean in zip(counts, expected, strict=True))
     rows.append(
@@ -101,6 +111,9 @@ def _rows(settings: Settings, quantity: str, stakes: tuple[int, ...], counts: li
             trials=trials,
             seed=settings.seed,
             source=str(CHI_SQUARE),
+        ).unjudged_if(
+            min(expected) < EXPECTED_HITS_MIN,
+            f"the smallest holder expects fewer than {EXPECTED_HITS_MIN} {quantity}; raise `heights` or its stake",
         )
     )
     return rows
