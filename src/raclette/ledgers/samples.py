@@ -10,7 +10,8 @@ from collections.abc import Callable, MutableMapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from raclette.chain.genesis import Genesis
+from raclette.chain.genesis import Genesis, quantity
+from raclette.chain.presets import sample_key
 from raclette.ledgers import BUILT_IN, PerLedger, ledgers_with, module_of, traits_of
 from raclette.primitives.errors import ConfigError
 
@@ -36,6 +37,22 @@ class Demand:
     values: Sequence[int] = ()  # if given, the amount of each transaction in order
     outputs: tuple[int, int] = ONE_OUTPUT
     calls: Sequence["Call"] = ()
+
+
+def payers_of(genesis: Genesis, demand: Demand) -> list[int]:
+    """Return the sample accounts that pay in turn: those whose balance in genesis covers their part of the workload.
+
+    If no balance does, they are the accounts that came closest, which must then spend what they receive.
+    """
+    balances = {key.lower(): quantity(entry.get("balance", 0), "balance") for key, entry in genesis.alloc.items()}
+    funds = [balances.get("0x" + sample_key(index).address.hex(), 0) for index in range(demand.accounts)]
+    payers = [index for index, amount in enumerate(funds) if amount] or list(range(demand.accounts))
+    while True:
+        needed = -(-demand.count // len(payers)) * demand.value_max
+        able = [index for index in payers if funds[index] >= needed]
+        if len(able) in (0, len(payers)):
+            return payers
+        payers = able
 
 
 def _no_parameters(accounts: int, count: int) -> dict[str, Any]:

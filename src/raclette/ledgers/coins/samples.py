@@ -16,7 +16,7 @@ from raclette.ledgers.coins.execution import genesis_hash
 from raclette.ledgers.coins.limits import GAS_PER_BYTE, GAS_PER_OUTPUT, GAS_PER_SIGNATURE, OUTPUTS_MAX
 from raclette.ledgers.coins.script import lock_to
 from raclette.ledgers.coins.transaction import Coin, Output, coins_made, sign_spend
-from raclette.ledgers.samples import Demand
+from raclette.ledgers.samples import Demand, payers_of
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey, checksum_address
@@ -87,13 +87,14 @@ def sample_payments(
     price: int = 0,
     values: Sequence[int] = (),
     outputs: tuple[int, int] = (1, 1),
+    payers: Sequence[int] = (),
 ) -> list[bytes]:
     """Sign `count` payments of 1 to `value_max` (or of `values`), executable in order on a genesis with `alloc`.
 
     Each bids at least `price` per gas. The sample accounts from `first_account` on send in turn; each spends its
     genesis coin, then its change, and keeps what it receives. `outputs` is the range of receivers per payment: a single
     one is random, several are the accounts after the sender and get random parts. Raises Misuse if an account runs out
-    of money, ConfigError for more receivers than accounts.
+    of money, ConfigError for more receivers than accounts. With `payers`, only those of the accounts send.
     """
     receivers_min, receivers_max = outputs
     # One output is reserved for the change, and a split payment goes to accounts other than the sender.
@@ -109,7 +110,7 @@ def sample_payments(
     next_coins = [genesis_coin(key.address, alloc) for key in keys]
     payments = []
     for index in range(count):
-        sender = index % accounts
+        sender = payers[index % len(payers)] if payers else index % accounts
         # Start with one random receiver, which is replaced below if the payment is split.
         receivers = [random.below(accounts)]
         amount = values[index] if values else 1 + random.below(value_max)
@@ -144,4 +145,5 @@ def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
         values=demand.values,
         price=genesis.base_fee,
         outputs=demand.outputs,
+        payers=payers_of(genesis, demand),
     )

@@ -14,7 +14,7 @@ from raclette.ledgers.community.notary import sign_stamp
 from raclette.ledgers.community.sender_limit import GAS_PER_DAY, GAS_PER_DAY_DEFAULT
 from raclette.ledgers.poll import Vote, sample_elections, sign_action
 from raclette.ledgers.poll.samples import CHOICES
-from raclette.ledgers.samples import Demand
+from raclette.ledgers.samples import Demand, payers_of
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random
 
@@ -51,8 +51,9 @@ def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
     random, keys = Random(demand.seed), [sample_key(index) for index in range(demand.accounts)]
     has_election = any(item["id"] == ELECTION for item in genesis.ledger_parameters.get("elections", ()))
     yet_to_vote, transactions = set(range(demand.accounts) if has_election else ()), []
+    payers = payers_of(genesis, demand)
     for index in range(demand.count):
-        nonce, sender = divmod(index, demand.accounts)
+        nonce, sender = index // len(payers), payers[index % len(payers)]
         key, kind = keys[sender], None if demand.values else random.below(_KINDS)
         if kind == _ENTRY:
             raw = sign_entry(key, chain_id=chain_id, nonce=nonce, data=b'"sample %d"' % index)

@@ -5,13 +5,15 @@ derived from their index; the *traders* are those to which genesis gives tokens.
 and `fee` the price in wei per gas.
 """
 
+from collections.abc import Sequence
+
 from raclette.chain.genesis import Genesis
 from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transaction, sign_transfer
 from raclette.ledgers.evm.contracts import contract_called
 from raclette.ledgers.evm.market import EXCHANGE, TOKENS
 from raclette.ledgers.evm.planned_calls import sign_calls
-from raclette.ledgers.samples import Demand
+from raclette.ledgers.samples import Demand, payers_of
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import ETHER, GWEI
 
@@ -39,8 +41,10 @@ def sample_token_transfers(
     return transfers
 
 
-def sample_trades(count: int, seed: int, chain_id: int, *, accounts: int, fee: int = 0) -> list[bytes]:
-    """Sign `count` random transactions, which the first `accounts` traders send in turn.
+def sample_trades(
+    count: int, seed: int, chain_id: int, *, accounts: int, fee: int = 0, payers: Sequence[int] = ()
+) -> list[bytes]:
+    """Sign `count` random transactions, which the first `accounts` traders, or the `payers` among them, send in turn.
 
     They are valid in any order in which each sender's nonces ascend.
     """
@@ -49,7 +53,7 @@ def sample_trades(count: int, seed: int, chain_id: int, *, accounts: int, fee: i
     keys = [sample_key(index) for index in range(accounts)]
     trades = []
     for index in range(count):
-        sender_index = index % accounts
+        sender_index = payers[index % len(payers)] if payers else index % accounts
         key, nonce = keys[sender_index], nonces[sender_index]
         nonces[sender_index] += 1
         receiver = keys[random.below(accounts)].address
@@ -71,4 +75,11 @@ def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
         fee = 10 * (fee + GWEI)  # the base fee may rise before the last transaction is executed
     if demand.calls:
         return sign_calls(demand.calls, genesis.chain_id, fee)
-    return sample_trades(demand.count, demand.seed, genesis.chain_id, accounts=demand.accounts, fee=fee)
+    return sample_trades(
+        demand.count,
+        demand.seed,
+        genesis.chain_id,
+        accounts=demand.accounts,
+        fee=fee,
+        payers=payers_of(genesis, demand),
+    )
