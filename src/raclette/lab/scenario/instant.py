@@ -162,7 +162,7 @@ def run_instant(resolved: Resolved) -> tuple[SimReport, RunRecord]:
     recorder = RaceRecorder(seed, attacker.powers, scenario.protocol.name)
     world = _make_world(scenario, seed, recorder)
     world.run(attacker.blocks)
-    world.finish_attempt()  # plays a double spend that is under way to its end
+    world.finish()
     record = recorder.finish(world, world.now - EPOCH)  # the world's clock starts at `EPOCH`
     # The attacker is recorded as a Byzantine node (a "liar"), with its strategy as the "lie".
     record.liars = {str(ATTACKER): str(attacker.lie)}

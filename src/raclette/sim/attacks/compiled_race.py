@@ -23,7 +23,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import stream_key
 from raclette.primitives.units import SECOND
 from raclette.sim.attacks.instant import DIFFICULTY, INTERVAL_S, OVERTIME_MAX, STREAM_ATTACK, AttackReport, powers_of
-from raclette.sim.attacks.strategies import Fork, PrivateChain, Strategy, horizon_of
+from raclette.sim.attacks.strategies import Fork, PrivateChain, Strategy, cashes_in, horizon_of
 from raclette.sim.fast import race as kernel
 from raclette.sim.fast.arithmetic import Words, tables
 
@@ -71,6 +71,8 @@ def race(strategy: Strategy, alpha: float, gamma: float, blocks: int, seed: int)
     # The loop returns the row of a move that the table lacks, or a negative number when the race is over.
     while (row := kernel.run(arrays, random_key, INTERVAL_S * SECOND, blocks, block_limit, width, clips_lengths)) >= 0:
         arrays.moves[row] = _move_row(strategy, arrays)
+    if cashes_in(strategy):
+        kernel.publish_lead(arrays)
     # The larger honest group decides which chain is the main one.
     larger_group = 1 if powers[1] >= powers[2] else 2
     head = int(variables[kernel.HEADS + larger_group])

@@ -41,9 +41,9 @@ from raclette.protocols.nakamoto.mining import MINE
 from raclette.protocols.parameters import parse_parameters
 from raclette.sim import fixed_point
 from raclette.sim.attacks.block_finders import BlockFinders
-from raclette.sim.attacks.miner import Clock, PoolMiner, true_clock
+from raclette.sim.attacks.miner import POLL, Clock, PoolMiner, true_clock
 from raclette.sim.attacks.pool import Pool
-from raclette.sim.attacks.strategies import PrivateChain, Strategy, horizon_of
+from raclette.sim.attacks.strategies import PrivateChain, Strategy, cashes_in, horizon_of
 from raclette.sim.attacks.view import View
 from raclette.sim.fast import choose_kernel
 from raclette.sim.measured_code import measured_code
@@ -310,6 +310,15 @@ class InstantWorld:
         for _ in range(blocks):
             self.step()
 
+    def finish(self) -> None:
+        """Play the attack to its end: decide a double spend that is under way, or publish a winning lead."""
+        self.finish_attempt()
+        if cashes_in(self.pool.strategy):
+            self.pool.end_attack()
+            published = self._handle(self.groups[_POOL], TimerFired(self.now, POLL))
+            for honest in self.groups[1:]:
+                self._deliver(honest, published)
+
     def finish_attempt(self, limit: int = OVERTIME_MAX) -> None:
         """Mine until the double-spend attempt that is under way has ended, for at most `limit` blocks.
 
@@ -373,7 +382,7 @@ def run_attack(
 
     The share `gamma` of the honest power receives the pool's blocks first. `rule` is `heaviest` or `ghost`;
     `protocol` is `nakamoto` or a mining rule, and `parameters` are its own; `clock` chooses the pool's timestamps. A
-    double-spend attempt that is under way after `blocks` runs to its end.
+    double-spend attempt that is under way after `blocks` runs to its end, and any other pool publishes a winning lead.
 
     With the default rule, parameters and clock, the strategies of this package run in machine code, with the same
     results. `kernel="reference"` runs the engines instead; `"fast"` fails if there is no compiler. The default,
@@ -389,5 +398,5 @@ def run_attack(
     settings = {"fork_choice": rule} | dict(parameters or {})
     world = InstantWorld(strategy, alpha, gamma, seed, parameters=settings, clock=clock, protocol=protocol)
     world.run(blocks)
-    world.finish_attempt()
+    world.finish()
     return world.report(seed, alpha, gamma)

@@ -22,7 +22,7 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.primitives.linked import Linked
 from raclette.sim.attacks.hash_ties import HashTies, Luck
-from raclette.sim.attacks.strategies import Fork, Move, RefusedFork, Strategy
+from raclette.sim.attacks.strategies import Fork, Honest, Move, RefusedFork, Strategy
 
 # Blocks kept below the fork: a public reorganisation that goes deeper makes the pool start over.
 MARGIN = 16
@@ -57,6 +57,7 @@ class Pool:
 
     def __init__(self, strategy: Strategy) -> None:
         self.strategy = strategy
+        self._has_ended = False
         self.found = 0
         self.restarts = 0
         # Given a withheld block's hash: whether honest nodes would adopt it now. Members set this under a mining rule.
@@ -115,6 +116,12 @@ class Pool:
         is_refused = self.would_win is not None and ours > theirs > 0 and not self.would_win(self.tip)
         return (RefusedFork if is_refused else Fork)(ours, theirs, shown=_count_public(branch))
 
+    @property
+    def has_winning_lead(self) -> bool:
+        """Whether honest nodes would adopt our branch if its withheld blocks were published."""
+        tip = self._mine_on()
+        return not tip.public and tip.work > self._their_tip().work and not self.fork.is_refused
+
     def luck(self, ties: HashTies) -> Luck:
         """Return the pool's prospects in a tie, under a rule that decides ties by block hashes."""
         return ties.luck([entry.hash for entry in self._above_fork()], self.fork.theirs, self._their_tip().hash)
@@ -133,7 +140,7 @@ class Pool:
                 tasks.append(Task(block, show=False))
         if entry.work > self._mine_on().work:
             self._tip = entry
-            self._play(self.strategy.found(self.fork))
+            self._play(self._strategy_in_force.found(self.fork))
 
     def hear(self, header: Header) -> None:
         """Add a public block, unless it is known or its parent is not. If it is their new tip, ask the strategy."""
@@ -144,7 +151,7 @@ class Pool:
         self._publish_below(parent)
         if entry.work > self._their_tip().work or parent is self._rival:
             self._theirs, self._rival = entry, None
-            self._play(self.strategy.heard(self.fork))
+            self._play(self._strategy_in_force.heard(self.fork))
 
     def start_over(self, head: Header) -> None:
         """Restart from the public `head` after a reorganisation below all known blocks.
@@ -156,7 +163,17 @@ class Pool:
         self.restarts += 1
         self._begin(head)
 
+    def end_attack(self) -> None:
+        """Publish a winning lead, and mine honestly from now on."""
+        self._has_ended = True
+        if self.has_winning_lead:
+            self._play(Move(self.fork.ours))
+
     # Strategy
+
+    @property
+    def _strategy_in_force(self) -> Strategy:
+        return Honest() if self._has_ended else self.strategy
 
     def _play(self, move: Move) -> None:
         """Publish our first `move.show` blocks above the fork, then switch to their branch if `move.adopt`.

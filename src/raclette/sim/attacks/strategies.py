@@ -259,6 +259,14 @@ class Solved:
     is_stateless = False  # True if the moves depend only on the fork, and so can be cached
 
 
+def cashes_in(strategy: Strategy) -> bool:
+    """Return whether a pool publishes a winning lead at the end of a run, so that its blocks are counted.
+
+    A double spend is played to its own end instead, and `Withhold` never publishes.
+    """
+    return not isinstance(strategy, PrivateChain | Withhold)
+
+
 def horizon_of(strategy: Strategy) -> int | None:
     """Return how large a table `compiled_race` needs to cache the strategy's moves.
 

@@ -181,6 +181,13 @@ def _deliver(race: Race, group: Number, block: Number) -> None:
 
 
 @compiled
+def publish_lead(race: Race) -> None:
+    """End the race by giving the pool's branch to the honest groups, which adopt it if it is longer."""
+    _deliver(race, 1, race.at[TIP])
+    _deliver(race, 2, race.at[TIP])
+
+
+@compiled
 def finders_of_branch(race: Race, block: Number, finders: Words) -> None:
     """Set `finders[height - 1]` to the group that mined `block` and each of its ancestors above genesis."""
     while block:
