@@ -192,7 +192,7 @@ def test_testbed_detects_an_unexpected_call_outcome() -> None:
             return {"0x01": {"status": "0x1"}, "0x02": {"status": "0x0"}}.get(name)
 
     verdicts = seen([], [], [])
-    verdicts._nodes = [SimpleNamespace(client=Client())]  # type: ignore[list-item]
+    verdicts._nodes = {1: SimpleNamespace(client=Client())}
     calls = [
         Call(3, bytes(20), b"", outcome=outcome, name="vault.withdraw") for outcome in ("reverts", "reverts", "any")
     ]

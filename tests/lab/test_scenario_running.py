@@ -151,7 +151,7 @@ def test_a_run_goes_on_to_the_height_that_is_asked_for() -> None:
 
 
 def test_a_height_that_is_not_reached_in_time_is_a_failure() -> None:
-    text = '[workload]\ncount = 2\n[stop]\nseconds = 1\nfinal_blocks = 50\nlimit = "3s"\nsettle = "1s"\n'
+    text = '[workload]\ncount = 60\nrate = 0.5\n[stop]\nseconds = 1\nfinal_blocks = 50\nlimit = "3s"\nsettle = "1s"\n'
     (violation,) = run(text).violations
     assert violation["checker"] == "liveness"
     assert "height 2 of 50 is final" in violation["detail"]
@@ -161,7 +161,8 @@ def test_only_the_chosen_checkers_watch() -> None:
     text = """
 checkers = ["agreement"]
 [workload]
-count = 2
+count = 60
+rate = 0.5
 [stop]
 seconds = 1
 final_blocks = 50
@@ -263,7 +264,7 @@ def test_parameter_unused_by_difficulty_rule_is_refused(rule: str, key: str) -> 
 
 
 def test_run_without_a_block_fails_with_any_checkers() -> None:
-    outcome = run('checkers = ["agreement"]\nworkload = { count = 0 }\nstop = { seconds = "2s" }\n')
+    outcome = run('checkers = ["agreement"]\nfaults = [{ kind = "crash", at = "0s", nodes = 2 }]\nstop.settle = 0\n')
     assert outcome.report["height"] == 0
     assert not outcome.agreed
     assert [violation["checker"] for violation in outcome.violations] == ["progress"]

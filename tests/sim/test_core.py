@@ -24,7 +24,7 @@ def violations(config: SimConfig) -> list[str]:
 @pytest.mark.slow
 def test_run_with_a_core_judges_only_its_nodes() -> None:
     config = replace(SMALL, faults=(LoseFrames(0, 3),))
-    assert violations(config) == ["liveness: 2 different heads"]
+    assert violations(replace(config, core=(0, 1, 2, 3))) == ["liveness: 2 different heads"]
     assert violations(replace(config, core=(0, 1, 2))) == []
 
 

@@ -84,6 +84,19 @@ honest miners that receive its blocks first ([gamma](../concepts/glossary.md#min
 `[attacker]`, `[protocol]` and the top-level keys, except those for nodes, ledger and kernel. The default checkers are
 `common-prefix`, `chain-quality` and `attack-happened` (some block became stale). Optional are `fair-share` (revenue
 exceeds the hash power by at most six standard deviations) and `double-spend` (no payment is reverted).
+
+## Verdicts
+
+Whole nodes, engines and the [testbed](../study/testbed.md) judge a run by the same rules.
+
+- **`agreement`** fails if two blocks were ever final at one height, even if a wiped disk has since lost the first.
+- **`liveness`** demands that every honest node which runs and can reach a quorum finishes the work. It fails if no
+  group of nodes can reach a quorum. Miners need none, so a partition that never heals fails by its different heads.
+  Under `hybrid`, the group with most of the running hash power must go on.
+- **A fault excuses a node only if it lasts for good**: it has no `for`, or it outlasts `stop.limit` in a run with a
+  required height. The summary and the report's `excused` name these nodes.
+- **A height that the workload cannot reach** is no violation. The summary and `unreachable_goal` name the mistake.
+- **A run that is too short** for its network fails `liveness`, and says what to raise.
 """
 
 SETTINGS = """The names are fields of `NodeConfig` in the [Python API](python-api.md): {names}.

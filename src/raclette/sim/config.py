@@ -194,6 +194,11 @@ class SimConfig:
         return [node for node in range(self.nodes) if node not in self.liars]
 
     @property
+    def time_limit(self) -> int | None:
+        """The time at which stages 1 and 2 are cut short; None in a run without a required height."""
+        return self.limit if self.blocks or self.final_blocks else None
+
+    @property
     def joins(self) -> list[Join]:
         """The faults in which a node joins."""
         return [fault for fault in self.faults if isinstance(fault, Join)]

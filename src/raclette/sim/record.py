@@ -12,7 +12,7 @@ consensus engines, or real "processes" (the testbed). An *order* is a client's t
 and a *frame* an encoded message. A *term* is the period of one validator set, and *seats* are voting weight.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, fields
 from typing import Any, NamedTuple
 
@@ -171,7 +171,7 @@ class RunRecord:
     # `[kind][node]`: the frames sent, and their bytes including `FRAME_OVERHEAD_BYTES`.
     sent: dict[str, list[int]] = field(default_factory=dict)
     sent_bytes: dict[str, list[int]] = field(default_factory=dict)
-    down: list[int] = field(default_factory=list)  # the nodes that do not run at the end
+    down: list[int] = field(default_factory=list)  # the nodes that do not run at the end, or are cut off for good
     warm_up: int = 0  # metrics exclude the time before this
     # [messages, bytes] sent from `warm_up` until the last node had adopted or finalised the chain's last block; empty
     # if unknown.
@@ -361,8 +361,13 @@ class Recorder:
             if host.honest and self._committees.wants(notice.header):
                 self._committees.read(self._view_of(host))  # records the committees of the newly final blocks
 
-    def finish(self, orders: Iterable[TransactionTimes] = (), raws: Sequence[bytes] = ()) -> RunRecord:
-        """Add unadopted blocks, sizes and the canonical branch; return the record. `raws` are the orders' bytes."""
+    def finish(
+        self, orders: Iterable[TransactionTimes] = (), raws: Sequence[bytes] = (), excused: Collection[int] = ()
+    ) -> RunRecord:
+        """Add unadopted blocks, sizes and the canonical branch; return the record. `raws` are the orders' bytes.
+
+        The nodes that a lasting fault has `excused` from liveness count as down.
+        """
         record, world = self.record, self._world
         record.end = world.kernel.now
         record.orders = list(orders)
@@ -374,6 +379,7 @@ class Recorder:
                 record.blocks[index].bytes = len(header.encoded) + len(block.encoded_body)
                 record.blocks[index].transactions = len(block.transactions)
                 record.blocks[index].orders = [order_index[raw] for raw in block.transactions if raw in order_index]
+        record.down = [host.index for host in world.hosts if not host.alive or host.index in excused]
         self._mark_canonical_and_final()
         record.terms = self._terms()
         for host in world.hosts:
@@ -384,7 +390,6 @@ class Recorder:
         if record.nodes > 1 and not any(record.hash_power):
             for header, entry in zip(self._headers[1:], record.blocks[1:], strict=True):
                 entry.timed = header.hash in self._first_sent or header.mix_hash in self._proposed_at
-        record.down = [host.index for host in world.hosts if not host.alive]
         record.warm_up = self._warm_up.end(record)
         # A time has no entry if nothing was sent from then on, so the final totals stand in for it.
         before = self._traffic_before.get(record.warm_up, self._traffic)
@@ -410,8 +415,10 @@ class Recorder:
     def _mark_canonical_and_final(self) -> None:
         """Mark the branch of the lowest running honest head as canonical, and what honest nodes finalised as final."""
         blocks = self.record.blocks
-        heads = [self._view_of(host).head for host in self._world.hosts if host.honest and host.alive]
-        lowest = min(heads, key=lambda header: header.number, default=self._headers[0])
+        heads = {host.index: self._view_of(host).head for host in self._world.hosts if host.honest}
+        highest = max(heads.values(), key=lambda header: header.number, default=self._headers[0])
+        running = (head for node, head in heads.items() if node not in self.record.down)
+        lowest = min(running, key=lambda header: header.number, default=highest)
         cursor = self._indexes.get(lowest.hash, 0)
         while cursor != UNKNOWN:
             blocks[cursor].canonical = True

@@ -12,6 +12,7 @@ from raclette.chain.block import Block
 from raclette.chain.ledger import Transaction
 from raclette.node.host import Accepted, NewHead, Notice
 from raclette.node.node import Node
+from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.block_archive import BlockArchive
 from raclette.sim.config import Workload
@@ -45,6 +46,8 @@ class Clients:
     def __init__(
         self, world: World, workload: Workload, transactions: list[Transaction], archive: BlockArchive
     ) -> None:
+        if transactions and workload.patience <= 0:
+            raise ConfigError("workload.patience: 0; clients would retry without end, so give a duration above 0")
         self._archive = archive
         self._world = world
         self._workload = workload

@@ -363,6 +363,7 @@ def _write(
 def _show(result: Mapping[str, Any], simulated: "Run | None") -> None:
     """Print the result of `_combine_reports`, with the keys that `run_testbed` has added."""
     from raclette.lab.report.names import named
+    from raclette.lab.report.run_summary import describe_liveness_exceptions
 
     if simulated is not None:
         rows = result["side_by_side"].items()
@@ -371,7 +372,7 @@ def _show(result: Mapping[str, Any], simulated: "Run | None") -> None:
         print_table(f"{result['protocol']} on {result['wires']}", columns, cells, numbers=columns[1:])
     for each in result["skipped"]:
         remark("not done", f"{each['what']}: {each['why']}", "yellow")
-    for note in result["notes"]:
+    for note in (*result["notes"], *describe_liveness_exceptions([result])):
         remark("note", note, "yellow")
     show_violations(result["violations"])
     if "profiles" in result:

@@ -26,7 +26,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from raclette.lab.figures.amounts import digits, say, say_time
-from raclette.lab.report.double_spend_texts import say_double_spends, total_double_spends
+from raclette.lab.report.double_spend_texts import say_double_spends, say_give_up, total_double_spends
 from raclette.lab.report.fault_texts import describe_faults, format_nodes, prefix_seed
 from raclette.lab.report.liar_texts import roles_of, say_empty_shares, say_power, say_role, say_shares
 from raclette.lab.report.names import capital, counted, listed
@@ -86,7 +86,7 @@ def summarise_runs(
         ]
         # Begin with a warning for each share of liars or faults that selected no node.
         sentences = [*say_empty_shares(plans), *(sentences or _describe_performance(completed, analyses))]
-        sentences += _describe_unexecuted(completed, analyses)
+        sentences += [*_describe_unexecuted(completed, analyses), *describe_liveness_exceptions(completed)]
     if error := next(filter(None, (report.get("ledger_error") for report in completed)), ""):
         sentences.insert(0, f"The ledger's code failed: {error}.")
     several = len(reports) > 1
@@ -148,6 +148,8 @@ def _describe_race(reports: Sequence[Report]) -> Iterator[str]:
         yield f"With {share} of the hash power the attacker won {_format_ratio(won, attempts)} of the races{after}."
         if "success-rate" in theory:
             yield f"The formula of Rosenfeld gives {say(theory['success-rate'], '0 to 1')}."
+            if give_up := _parameter(groups[0]["lie"], "give_up"):
+                yield from say_give_up(groups[0]["hash_share"], int(give_up))
         return
     chain_blocks = sum(report["height"] for report in reports)
     chain_share = _format_ratio(sum(group["main"] for group in groups), chain_blocks)
@@ -333,6 +335,19 @@ def _noun(report: Report) -> str:
 
 
 # How it ended
+
+
+def describe_liveness_exceptions(reports: Sequence[Report]) -> Iterator[str]:
+    """Name the nodes of which liveness was not demanded, and a goal that was dropped, each for the first such run."""
+
+    def sentence(text: str, report: Report) -> str:
+        return f"With seed {report['seed']}, {text}." if len(reports) > 1 else f"{capital(text)}."
+
+    if report := next((report for report in reports if report.get("excused") and report["agreed"]), None):
+        excused = [f"{format_nodes(nodes)} ({reason})" for reason, nodes in report["excused"].items()]
+        yield sentence(f"progress was not demanded of {listed(excused)}", report)
+    if report := next((report for report in reports if report.get("unreachable_goal")), None):
+        yield sentence(f"the scenario has a mistake: {report['unreachable_goal']}", report)
 
 
 def _describe_passed_checks(

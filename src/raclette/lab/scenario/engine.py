@@ -37,6 +37,7 @@ from raclette.sim.engines.run import NODES_MAX as VOTERS_MAX
 from raclette.sim.faults import CutLink, Impair, Partition
 from raclette.sim.graph_of_run import graph_of
 from raclette.sim.hash_rates import Rate, split_power
+from raclette.sim.liveness import Heights, LivenessJudge
 from raclette.sim.miners import blocks_max, make_miners
 from raclette.sim.models import Lan, Regions, make_model
 from raclette.sim.record import NEVER, UNKNOWN, BlockRecord, Finality, HeadChange, RunRecord, stretch_of
@@ -305,7 +306,7 @@ def _run_relay(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRec
     report = _make_report(
         config,
         record,
-        _relay_violations(relay, blocks, _follows_most_work(config), record.end),
+        _relay_violations(relay, config, blocks, record.end),
         height=head.number,
         head="0x" + head.hash.hex(),
         digest=relay.digest(),
@@ -361,20 +362,26 @@ def _follows_most_work(config: SimConfig) -> bool:
     return type(rule).compare is Rule.compare and type(rule).weight is Rule.weight
 
 
-def _relay_violations(relay: Relayed, blocks: int, follows_most_work: bool, end: int) -> list[dict[str, Any]]:
+def _relay_violations(relay: Relayed, config: SimConfig, blocks: int, end: int) -> list[dict[str, Any]]:
     """Check that all blocks were mined and delivered, and that every node follows a heaviest branch."""
     violations = []
     mined = len(relay.sealed_at) - 1  # without genesis
-    if mined < blocks:
-        violations.append(_violation(_LIVENESS, end, f"{mined} of {blocks} blocks were mined"))
     undelivered = relay.wires.incomplete
-    if undelivered:
-        violations.append(_violation(_LIVENESS, end, f"{undelivered} blocks did not reach all nodes"))
+
+    def unfinished(_: Sequence[int]) -> str:
+        if mined < blocks:
+            return f"{mined} of {blocks} blocks were mined"
+        return f"{undelivered} blocks did not reach all nodes" if undelivered else ""
+
+    # Here `blocks` counts stale blocks too, so it is no goal of heights. The relay outwaits every partition.
+    judge = LivenessJudge(replace(config, blocks=0), limit=None)
+    if failure := judge.failure(end, dict.fromkeys(range(config.nodes), Heights()), unfinished):
+        violations.append(_violation(_LIVENESS, end, failure))
     weights = _cumulative_work(relay)
     head_weights = [weights[relay.register.slots[header.hash]] for header in relay.heads()]
     behind = len(head_weights) - head_weights.count(max(head_weights))
     # A lighter head is legitimate under another fork choice, or at a node that lacks blocks.
-    if behind and follows_most_work and not undelivered:
+    if behind and _follows_most_work(config) and not undelivered:
         violations.append(_violation(_AGREEMENT, end, f"{behind} nodes follow a branch with less work than another's"))
     return violations
 
@@ -441,6 +448,7 @@ def _run_votes(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRec
         bytes=result.bytes,
         lost=result.lost,
         misbehaved=result.accusations,
+        excused=run.roster.excused_by_reason(),
     )
     return report, record
 
@@ -448,17 +456,11 @@ def _run_votes(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRec
 def _vote_violations(run: EnginesRun, result: EnginesReport) -> list[dict[str, Any]]:
     """Check that final blocks do not conflict and that all transactions are decided."""
     violations = []
-    final_hashes: dict[int, bytes] = {}
-    for node in run.world.nodes:
-        for number in range(1, node.chain.finalized.number + 1):
-            header = node.chain.canonical(number)
-            if header is not None and final_hashes.setdefault(number, header.hash) != header.hash:
-                violations.append(
-                    _violation(_AGREEMENT, result.virtual_ns, f"height {number} has two conflicting final blocks")
-                )
-                break
-    if not result.complete:
-        violations.append(_violation(_LIVENESS, result.virtual_ns, "some nodes have not decided all transactions"))
+    if conflict := run.first_conflict():
+        time, height = conflict
+        violations.append(_violation(_AGREEMENT, time, f"height {height} has two conflicting final blocks"))
+    if run.liveness_failure:
+        violations.append(_violation(_LIVENESS, result.virtual_ns, run.liveness_failure))
     return violations
 
 

@@ -32,6 +32,7 @@ from raclette.lab.scenario.translate import to_config
 from raclette.lab.workers import Died
 from raclette.primitives.errors import ConfigError
 from raclette.sim.checkers.progress import Progress
+from raclette.sim.liveness import advise_longer_run
 from raclette.sim.log import Entry
 from raclette.sim.measured_code import measured_code
 from raclette.sim.record import RunRecord
@@ -82,7 +83,7 @@ def run_seed(
     before: Callable[[Simulation], object] | None = None,
     after: Callable[[Simulation], None] | None = None,
 ) -> Outcome:
-    """Run one seed. A run without any block fails, whichever checkers are active. Raises ConfigError.
+    """Run one seed. A workload that gave no block fails, whichever checkers are active. Raises ConfigError.
 
     Relative paths in the scenario start at `folder`. With whole nodes, `log` receives every entry, `before` the new
     simulation and `after` the finished one. `record` keeps the timeline, which is made anyway for the metrics.
@@ -109,7 +110,8 @@ def run_seed(
         raise
     except Exception as error:
         return _aborted_outcome(scenario, seed, EXCEPTION, f"{type(error).__name__}: {error}")
-    if result.agreed and not result.height:
+    is_race = scenario.fidelity == "instant"
+    if result.agreed and not result.height and (result.submitted or scenario.fidelity == "engine"):
         no_progress = {
             "checker": Progress.name,
             "time_ms": result.virtual_ms,
@@ -118,9 +120,10 @@ def run_seed(
         }
         result = replace(result, agreed=False, violations=[no_progress])
     report = result.to_json()
+    if not resolved.beyond:
+        advise_longer_run(report["violations"], "stop.settle" if scenario.fidelity == "full" else "stop.limit")
     if run_record is not None and resolved.beyond:  # the reason as text; empty within the tolerance
         run_record.conditions.caveats.append(resolved.beyond)
-    is_race = scenario.fidelity == "instant"
     metrics = measure(scenario.metrics, report, run_record, race=is_race) if run_record is not None else {}
     analysis = analyse_run(run_record) if run_record is not None and not is_race else RunAnalysis()
     committees = committees_of(run_record) if run_record is not None else {}

@@ -44,7 +44,7 @@ class RunObserver:
         self._transactions: dict[int, list[str]] = {}  # transaction hashes by block index
         self._tasks: list[asyncio.Task[None]] = []
         self._locks = [asyncio.Lock() for _ in nodes]  # by node: held while one of its heads is recorded
-        self._final_heights = [0] * len(nodes)  # by node: the highest finalised height seen so far
+        self._final_blocks = [0] * len(nodes)  # by node: the index of its last known final block
 
     @property
     def now(self) -> int:
@@ -112,9 +112,11 @@ class RunObserver:
                 for transaction_hash in self._transactions[cursor]:
                     self.executed.setdefault(transaction_hash, now)
                 cursor = self.record.blocks[cursor].parent
-            if final_height > self._final_heights[node]:
-                self._final_heights[node] = final_height
-                self.record.finals.append(Finality(self.now, node, await self._index_of(client, final["hash"], now)))
+            # After a wiped disk, a new final block need not be higher than the last one.
+            final_block = await self._index_of(client, final["hash"], now)
+            if final_block != self._final_blocks[node]:
+                self._final_blocks[node] = final_block
+                self.record.finals.append(Finality(self.now, node, final_block))
 
     def _reorg_depth(self, old_head: int, new_head: int) -> int:
         """Count the blocks on the branch of `old_head` that are not on that of `new_head`."""
@@ -168,6 +170,12 @@ class RunObserver:
         """Return the index of a node's last known head; genesis if none was seen."""
         return next((change.block for change in reversed(self.record.heads) if change.node == node), 0)
 
+    def main_head(self) -> int:
+        """Return the lowest head of the nodes that are not `record.down`; if all are, the highest head."""
+        record = self.record
+        by_height = sorted(range(record.nodes), key=lambda node: record.blocks[self.head(node)].height)
+        return self.head(next((node for node in by_height if node not in record.down), by_height[-1]))
+
     def branch(self, block: int) -> list[int]:
         """Return the block and its ancestors, newest first."""
         blocks = []
@@ -181,12 +189,10 @@ class RunObserver:
         return self._transactions[block]
 
     def finish(self) -> RunRecord:
-        """Mark the branch of the lowest head as canonical and all finalised blocks as final; return the record."""
+        """Mark the branch of `main_head` as canonical and all finalised blocks as final; return the record."""
         record = self.record
         record.end = self.now
-        # Nodes may stop at different heights; if they agree, all have the lowest head. Agreement is not checked here.
-        lowest = min((self.head(index) for index in range(record.nodes)), key=lambda b: record.blocks[b].height)
-        for block in self.branch(lowest):
+        for block in self.branch(self.main_head()):
             record.blocks[block].canonical = True
         for finality in record.finals:
             for block in self.branch(finality.block):
@@ -201,7 +207,7 @@ async def count_frames(nodes: Sequence[LocalNode], record: RunRecord) -> None:
     """Add each running node's sent messages (frames) and bytes to the record, by kind, from its Prometheus page."""
     async with httpx.AsyncClient(timeout=10.0, trust_env=False) as web:
         for index, node in enumerate(nodes):
-            if not node.running:
+            if not node.running or index in record.down:
                 continue
             try:
                 page = (await web.get(f"{node.metrics_url}/metrics")).text

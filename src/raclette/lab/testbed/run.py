@@ -1,8 +1,8 @@
 """One run of a scenario on real processes: start, load, faults, settling and verdict.
 
 Input (`SimConfig`, with times in ns) and results have the simulator's form, so that real and simulated runs can be
-compared. After the load and the faults, the network must *settle*: all nodes run, and share a chain with all the
-clients' transactions.
+compared. After the load and the faults, the network must *settle*: the nodes that `sim.liveness` requires
+share a chain with all the clients' transactions.
 
 The *wires* are the network between the processes; `wires.emulates` if they can delay and drop packets. The *tracker*
 is the server that tells nodes their peers.
@@ -11,7 +11,7 @@ is the server that tells nodes their peers.
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -36,6 +36,7 @@ from raclette.sim.config import (
     workload_parameters,
 )
 from raclette.sim.faults import quiet_from
+from raclette.sim.liveness import Heights, LivenessJudge, advise_longer_run
 from raclette.sim.models import make_model
 from raclette.sim.record import RunRecord, stretch_of
 from raclette.sim.simulate import conditions_of
@@ -138,6 +139,9 @@ class _Runner:
         # `patience` is the time after which a client also sends an unexecuted transaction to the next node.
         self._clients = Clients(nodes, raw_transactions, workload.times(config.seed), workload.patience, self._observer)
         self._faults = FaultPlan(config.faults, nodes, wires)
+        # The tracker links nodes anew when their neighbours fail, so only the faults decide which can reach each other.
+        judged = replace(applied(config, emulates=wires.emulates), topology="full")
+        self._judge = LivenessJudge(judged, limit=config.time_limit)
         # A protocol `seals` if it mines blocks.
         self._fork_depth_max = APART_MAX if find_protocol(config.protocol).seals else 0
 
@@ -148,52 +152,67 @@ class _Runner:
         faults = asyncio.create_task(self._faults.run())
         clients = asyncio.create_task(self._clients.run())
         try:
-            unsettled = await self._wait_until_settled(config)
-            await faults
+            unsettled = await self._wait_until_settled(config, faults)
         finally:
             for task in (faults, clients):
                 task.cancel()
             await asyncio.gather(faults, clients, return_exceptions=True)
             await self._observer.close()
+        excused, running = self._judge.roster(self._observer.now).excused, self._running()
+        self._record.down = [node for node in range(config.nodes) if node in excused or node not in running]
         # Each of these calls checks one property, and adds its failures to `verdicts.violations`.
         verdicts = Verdicts(self._observer, self._network.nodes)
         verdicts.liveness(unsettled)
-        verdicts.progress()
+        if config.workload.count:
+            verdicts.progress()
         verdicts.agreement()
         verdicts.exactly_once()
         await verdicts.supply(sum(int(entry["balance"], 0) for entry in self._network.genesis.alloc.values()))
         await verdicts.outcomes(config.workload.calls, self._clients.hashes)
+        advise_longer_run(verdicts.violations, "stop.settle")
         await count_frames(self._network.nodes, self._record)  # fills the record's `sent` and `sent_bytes`
         self._record.orders = self._clients.transaction_times()  # an "order" is a client's transaction
         self._observer.finish()  # marks the record's main chain and final blocks
         return RunResult(await self._report(verdicts), self._record)
 
-    async def _wait_until_settled(self, config: SimConfig) -> str:
+    async def _wait_until_settled(self, config: SimConfig, faults: asyncio.Task[None]) -> str:
         """Wait until the scenario has ended and settled, or timed out; return the unmet condition, or "".
 
-        After the last fault and transaction, the network has `config.settle` ns to settle. While the chain is below a
-        required height, the wait extends to the time `config.limit`, if that is later.
+        The stages are those of a simulated run, which `SimConfig` describes.
         """
         scenario_end = max(config.duration, quiet_from(config.faults), config.workload.end(config.seed))
-        deadline = scenario_end + config.settle
+        deadline: int | None = None  # of settling, once that has begun
         while True:
-            now = self._observer.now
-            unsettled = self._why_unsettled()
-            shortfall = self._height_shortfall(config)
-            self._progress(f"{now / SECOND:6.1f} s  {unsettled or shortfall or 'settled'}")
-            has_ended = now >= scenario_end and not shortfall
-            if (has_ended and not unsettled) or now >= max(deadline, config.limit if shortfall else 0):
-                return unsettled or shortfall
+            now, running = self._observer.now, self._running()
+            if faults.done():
+                faults.result()  # raises if a fault could not be injected
+            is_over = now >= scenario_end and faults.done()
+            is_cut_short = config.time_limit is not None and now >= config.time_limit
+            if not (is_over or is_cut_short):
+                unsettled = self._unfinished(list(running)) if running else "all nodes are down"
+            else:
+                unsettled = self._judge.failure(now, running, self._unfinished)
+                if deadline is None and (is_cut_short or not self._judge.shortfall(now, running, self._unfinished)):
+                    deadline = now + config.settle
+                if deadline is not None and (not unsettled or now >= deadline):
+                    return unsettled
+            self._progress(f"{now / SECOND:6.1f} s  {unsettled or 'settled'}")
             await asyncio.sleep(POLL_INTERVAL_S)
 
-    def _why_unsettled(self) -> str:
-        """Return why the network has not settled, or "" if it has."""
-        down = [index for index, node in enumerate(self._network.nodes) if not node.running]
-        if down:
-            return f"nodes {down} are down"
+    def _running(self) -> dict[int, Heights]:
+        """Return the last known heights of each node that runs."""
+        final_blocks = {finality.node: finality.block for finality in self._record.finals}
+        return {
+            index: Heights(self._height(self._observer.head(index)), self._height(final_blocks.get(index, 0)))
+            for index, node in enumerate(self._network.nodes)
+            if node.running
+        }
+
+    def _unfinished(self, nodes: Sequence[int]) -> str:
+        """Describe what these running nodes lack: a common chain, or a client's transaction in it."""
         if self._clients.waiting:
             return f"{self._clients.waiting} transactions are not executed"
-        heads = [self._observer.head(index) for index in range(self._record.nodes)]
+        heads = [self._observer.head(index) for index in nodes]
         common = self._common_ancestor(heads)
         # A node that merely lags is no fork: its head is then the common ancestor.
         if min(self._height(head) for head in heads) - self._height(common) > self._fork_depth_max:
@@ -213,18 +232,6 @@ class _Runner:
     def _height(self, block: int) -> int:
         return self._record.blocks[block].height
 
-    def _height_shortfall(self, config: SimConfig) -> str:
-        """Describe a required height that some node has not reached or finalised; return "" if there is none."""
-        blocks, record = self._record.blocks, self._record
-        head_height = min(blocks[self._observer.head(index)].height for index in range(record.nodes))
-        if head_height < config.blocks:
-            return f"height {head_height} of {config.blocks} is reached"
-        final_heights = [
-            max((blocks[f.block].height for f in record.finals if f.node == n), default=0) for n in range(record.nodes)
-        ]
-        final_height = min(final_heights)
-        return f"height {final_height} of {config.final_blocks} is final" if final_height < config.final_blocks else ""
-
     async def _elections(self) -> dict[str, int]:
         """Return the report's entry `elections`, if mining elects committees and a node answers."""
         days = []
@@ -236,9 +243,8 @@ class _Runner:
 
     async def _report(self, verdicts: Verdicts) -> dict[str, Any]:
         config, record = self._config, self._record
-        lowest = min((self._observer.head(i) for i in range(record.nodes)), key=lambda b: record.blocks[b].height)
         waits = measures.latencies(record)
-        head = record.blocks[lowest]
+        head = record.blocks[self._observer.main_head()]
         packet_counts: Mapping[str, int] = {}
         if self._wires.emulates:
             with suppress(asyncio.TimeoutError):
@@ -266,6 +272,8 @@ class _Runner:
             "packets": dict(packet_counts),
             "refused": dict(sorted(self._clients.refused.items())),
             "crashes": self._faults.crashes,
+            "excused": self._judge.roster(record.end).excused_by_reason(),
+            "unreachable_goal": self._judge.unreachable_goal,
             "skipped": [vars(each) for each in skipped],  # the parts of the scenario that were not reproduced
             **await self._elections(),
         }

@@ -23,7 +23,7 @@ class Verdicts:
     def __init__(self, observer: RunObserver, nodes: Sequence[LocalNode]) -> None:
         self.violations: list[dict[str, Any]] = []
         self._observer = observer
-        self._nodes = nodes
+        self._nodes = {index: node for index, node in enumerate(nodes) if index not in observer.record.down}
 
     def _report(self, checker: str, node: int, detail: str) -> None:
         """Record a violation; `node` is -1 if it concerns no particular node."""
@@ -60,7 +60,7 @@ class Verdicts:
 
     async def supply(self, genesis_supply: int) -> None:
         """Check that the supply equals the genesis allocation plus rewards."""
-        for index, node in enumerate(self._nodes):
+        for index, node in self._nodes.items():
             try:
                 totals = await node.client.call("raclette_supply")
             except (Unreachable, RpcError):
@@ -71,9 +71,12 @@ class Verdicts:
 
     async def outcomes(self, calls: Sequence[Call], hashes: Sequence[str]) -> None:
         """Check that planned contract calls succeeded or reverted as planned."""
+        if not self._nodes:
+            return
+        client = self._nodes[min(self._nodes)].client
         for index, (call, transaction_hash) in enumerate(zip(calls, hashes, strict=False)):
             try:
-                receipt = await self._nodes[0].client.call("eth_getTransactionReceipt", transaction_hash)
+                receipt = await client.call("eth_getTransactionReceipt", transaction_hash)
             except (Unreachable, RpcError):
                 return  # the liveness check reports nodes that are down
             # `surprise` describes an outcome that differs from the plan, and is empty otherwise.

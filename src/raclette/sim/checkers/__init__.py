@@ -64,6 +64,7 @@ from raclette.sim.checkers.thin_relays import ThinRelays
 from raclette.sim.checkers.true_signatures import TrueSignatures, TrueSignaturesOfLiars
 from raclette.sim.checkers.trust import Trust
 from raclette.sim.liars import front_run
+from raclette.sim.usage.plan import NO_USAGE
 from raclette.sim.world import Listener, World
 
 
@@ -77,6 +78,7 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
     parameter_sets = [subject.genesis.protocol_parameters, *(change.parameters for change in subject.config.changes)]
     makes_idle_blocks = any(parameters.get("idle_interval_ms") for parameters in parameter_sets)
     limits_relaying = any(setting.name == "flood_max" for setting in subject.config.settings)
+    has_clients = subject.config.workload.count or subject.config.usage != NO_USAGE
     return [
         NoEngineError(view_of),
         *([LemmasOnNodes(subject, lemmas)] if lemmas else []),
@@ -111,7 +113,7 @@ def make_checkers(subject: Subject) -> list[RunChecker]:
         # An `Attending` judge inspects honest engines as well as messages.
         NoFalseAccusationAttended(subject) if isinstance(judge, Attending) else NoFalseAccusation(subject),
         # With a core, progress is not required: the clients may have reached only nodes outside the core.
-        *([] if subject.config.core else [Progress(view_of)]),
+        *([] if subject.config.core else [Progress(view_of, is_due=bool(has_clients))]),
         *_protocol_checkers(subject, judge),
         EngineInvariants(subject),
     ]

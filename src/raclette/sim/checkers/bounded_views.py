@@ -18,6 +18,7 @@ from raclette.chain.genesis import Genesis
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
 from raclette.protocols.parameters import parse_parameters
+from raclette.sim.checkers.allowances import slowdown
 from raclette.sim.checkers.contract import Base, Subject, on_nodes
 from raclette.sim.faults import quiet_from
 from raclette.sim.validator_changes import latest_terms
@@ -49,6 +50,8 @@ class BoundedViews(Base):
         self.bound = views_max
         self.most = 0
         self._faults_end = quiet_from(subject.config.faults)
+        self._excused = subject.excused
+        self._slowdown = slowdown(subject.config)
         self._height = 0  # the highest final block so far
         # The view from which undecided views are counted; -1 makes `look` take the current one.
         self._start_view = -1
@@ -61,7 +64,8 @@ class BoundedViews(Base):
         if terms is not None and terms.current.number > self._term:
             self._term, self._start_view = terms.current.number, -1
             self.bound = views_max(genesis_of(self._genesis, terms.current))
-        nodes = [self.view_of(host) for host in world.hosts if host.honest and host.alive]
+        excused = self._excused()
+        nodes = [self.view_of(host) for host in world.hosts if host.honest and host.alive and host.index not in excused]
         # Height and view are read together: the notice of a final block waits for the disk, and the view does not.
         if (height := max((node.finalized.number for node in nodes), default=0)) > self._height:
             self._height, self._start_view = height, -1
@@ -71,8 +75,9 @@ class BoundedViews(Base):
         if self._start_view < 0:
             self._start_view = view
         undecided_views = view - self._start_view
-        if undecided_views > self.bound >= self.most:  # only the first excess is reported
+        limit = self._slowdown * self.bound
+        if undecided_views > limit >= self.most:  # only the first excess is reported
             self.report(
-                world, -1, f"{undecided_views} undecided views since height {self._height}; the limit is {self.bound}"
+                world, -1, f"{undecided_views} undecided views since height {self._height}; the limit is {limit}"
             )
         self.most = max(self.most, undecided_views)

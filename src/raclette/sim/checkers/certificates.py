@@ -37,6 +37,7 @@ from raclette.protocols.parameters import parse_parameters
 from raclette.protocols.terms import Approvals, Term
 from raclette.protocols.terms.history import label_of, read_border, unlabelled
 from raclette.protocols.terms.record import BORDER
+from raclette.sim.checkers.allowances import slowdown
 from raclette.sim.checkers.contract import Subject, on_nodes
 from raclette.sim.checkers.engine_invariants import OnReplicas
 from raclette.sim.checkers.term_archive import TermArchive
@@ -83,6 +84,8 @@ class Certificates(OnReplicas):
     def __init__(self, subject: Subject, rule: invariants.Certificates) -> None:
         super().__init__(subject)
         self._rule = rule
+        self._delay_ns = slowdown(subject.config) * CERTIFICATE_DELAY_NS
+        self._excused_nodes = subject.excused
         self._core = subject.config.core  # indexes of the only nodes whose faults must end; empty for all nodes
         self._archive = TermArchive(subject)
         configured_limits = (
@@ -116,7 +119,7 @@ class Certificates(OnReplicas):
         """Check the blocks that have been final for longer than `CERTIFICATE_DELAY_NS`, unless they are pruned."""
         for uncertified in self._uncertified.values():
             host, header, since, _ = uncertified
-            is_overdue = since + CERTIFICATE_DELAY_NS < world.kernel.now
+            is_overdue = since + self._delay_ns < world.kernel.now and host.index not in self._excused_nodes()
             if host.alive and is_overdue and header.number >= self.view_of(host).first:  # lower blocks are pruned
                 self._check_uncertified(world, uncertified)
 

@@ -8,7 +8,7 @@ The *world* is the simulated network, a *host* the simulated machine of one node
 event such as a new head. TERM-n are rules of spec/terms.md.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple, Protocol, TypeAlias
 
@@ -62,6 +62,8 @@ class Subject:
     # that nodes have installed. The simulator passes its own; the defaults are empty.
     resets: Resets = field(default_factory=Resets)
     upkeep: Upkeep = field(default_factory=lambda: Upkeep(SimConfig()))
+    # Returns the nodes that need make no progress now, since a lasting fault has stopped or isolated them.
+    excused: Callable[[], Collection[int]] = tuple
 
     @property
     def forgetful(self) -> frozenset[int]:

@@ -18,6 +18,7 @@ from raclette.node.health.lag_watch import LagWatch
 from raclette.node.host import NewFinal, Notice
 from raclette.node.node import Node
 from raclette.primitives.units import SECOND
+from raclette.sim.checkers.allowances import slowdown
 from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.faults import DriftClock, Pause, SkewClock, SlowLink, Standstill, quiet_from
 from raclette.sim.host import Host
@@ -46,11 +47,13 @@ class Horizons(Base):
         # These faults delay a status or make a clock lose time, so a status looks newer to a node than it is.
         # Each extends the allowed lag by its duration (`lasting`).
         distorting_faults = (DriftClock, Pause, SkewClock, SlowLink, Standstill)
-        self._allowed_lag_ns = FINAL_AGE_NS + sum(
+        self._allowed_lag_ns = slowdown(config) * FINAL_AGE_NS + sum(
             fault.lasting for fault in config.faults if isinstance(fault, distorting_faults)
         )
         # Warnings must end only in a full mesh without lasting faults (`core`), Byzantine nodes or slow processors.
         can_heal = config.topology == "full" and not (config.core or config.liars or any(config.slowness))
+        self._healing_ns = slowdown(config) * HEALING_NS
+        self._excused = subject.excused
         # When the last fault ends (ns). None switches off the check for needless warnings.
         self._faults_end = quiet_from(config.faults) if can_heal else None
         self._watches: dict[int, LagWatch] = {}  # a watch has state, such as the height that its node must reach
@@ -112,13 +115,15 @@ class Horizons(Base):
         """Report a warning that lasts although all nodes run, are linked and have one head."""
         now, hosts = world.kernel.now, world.hosts
         is_linked = all(world.network.is_up(host.index, other.index) for other in hosts if other is not host)
-        is_healed = self._faults_end is not None and now >= self._faults_end and is_linked
+        is_healed = self._faults_end is not None and now >= self._faults_end and is_linked and not self._excused()
         if not is_healed or len({self.view_of(other).head.hash for other in hosts}) > 1:
             self._warns_since.pop(host.index, None)  # the warning has a reason, so its time does not count
             return
         warns_since = self._warns_since.setdefault(host.index, now)
-        if now - warns_since >= HEALING_NS:
-            self.report(world, host.index, f"on a whole network, it has said for {HEALING_NS // SECOND} s: {note}")
+        if now - warns_since >= self._healing_ns:
+            self.report(
+                world, host.index, f"on a whole network, it has said for {self._healing_ns // SECOND} s: {note}"
+            )
 
 
 def _is_in_flight(node: Node, old_final_heights: dict[bytes, int]) -> bool:

@@ -7,6 +7,7 @@ such a run can fail this check only if it is long.
 from raclette.node.host import NewHead, Notice
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
+from raclette.sim.checkers.allowances import slowdown
 from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.faults import quiet_from
 from raclette.sim.host import Host
@@ -28,8 +29,9 @@ class IdleBlocks(Base):
         super().__init__(subject.view_of)
         config = subject.config
         is_calm = not (config.faults or config.liars or config.changes or find_protocol(config.protocol).seals)
+        is_calm &= slowdown(config) == 1  # on a slow network, leaders are replaced until the timeouts have grown
         self._genesis = subject.genesis
-        self._allowance_ns = CALM_NS if is_calm else TROUBLED_NS
+        self._allowance_ns = slowdown(config) * (CALM_NS if is_calm else TROUBLED_NS)
         # Start of the wait (ns): the latest of the last fault's end, the last new head and the last report.
         self._waiting_since = quiet_from(config.faults)
 

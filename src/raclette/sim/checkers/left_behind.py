@@ -4,6 +4,7 @@
 """
 
 from raclette.primitives.units import SECOND
+from raclette.sim.checkers.allowances import slowdown
 from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.faults import Fault, SlowProcessor
 from raclette.sim.world import World
@@ -29,7 +30,9 @@ class LeftBehind(Base):
         outages = [fault for fault in subject.config.faults if not isinstance(fault, SlowProcessor)]
         # Starting at the end of the last fault postpones the first check until then.
         self._checked_at = max((_end_of(fault) for fault in outages), default=0)
-        self._deadline = self._checked_at + time_to_level(max((fault.lasting for fault in outages), default=0))
+        longest_outage_ns = max((fault.lasting for fault in outages), default=0)
+        self._deadline = self._checked_at + slowdown(subject.config) * time_to_level(longest_outage_ns)
+        self._excused = subject.excused
         # The nodes that have not caught up yet. With a `core`, only its nodes must: the others' faults may never end.
         self._behind = set(subject.config.core or range(subject.config.nodes)) if outages else set()
 
@@ -38,7 +41,8 @@ class LeftBehind(Base):
         if not self._behind or now < self._checked_at + SECOND:
             return
         self._checked_at = now
-        heights = {host.index: self.view_of(host).head.number for host in world.hosts if host.honest and host.alive}
+        judged = [host for host in world.hosts if host.honest and host.alive and host.index not in self._excused()]
+        heights = {host.index: self.view_of(host).head.number for host in judged}
         highest = max(heights.values(), default=0)
         self._behind = {node for node in self._behind & heights.keys() if heights[node] < highest - CAUGHT_UP_BLOCKS}
         if now >= self._deadline:

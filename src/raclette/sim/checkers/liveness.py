@@ -1,7 +1,7 @@
 """Checker `liveness`: every transaction that an honest node accepted is executed at every honest node.
 
 A run that reaches this state has *settled*. The simulation waits for that for up to `SimConfig.settle` after the last
-fault. If the faults end for only some nodes, the *core*, only those are checked (`sim.core`).
+fault. `sim.liveness` decides it, and says which nodes a fault excuses.
 """
 
 from collections.abc import Callable

@@ -15,8 +15,10 @@ class Progress(Base):
     name = "progress"
     mode: Mode = "sometimes"
 
-    def __init__(self, view_of: ViewOf) -> None:
+    def __init__(self, view_of: ViewOf, *, is_due: bool = True) -> None:
+        """Demand progress only if it `is_due`, which it is not in a run without transactions."""
         super().__init__(view_of)
+        self._is_due = is_due
         self.happened = 0
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
@@ -24,5 +26,5 @@ class Progress(Base):
             self.happened += sum(1 for header in notice.added if header.gas_used)
 
     def finish(self, world: World) -> None:
-        if not self.happened:
+        if self._is_due and not self.happened:
             self.report(world, -1, "no block with a transaction was ever adopted")  # -1: the whole network

@@ -12,6 +12,7 @@ from collections.abc import Collection, Mapping
 
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
+from raclette.sim.checkers.allowances import slowdown
 from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.harness.seats import quorum_under, weigh
 from raclette.sim.validator_changes import latest_terms
@@ -29,6 +30,7 @@ class RunningQuorum(Base):
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
         self._parameter_class = find_protocol(subject.config.protocol).parameters
+        self._unnoticed_ns = slowdown(subject.config) * UNNOTICED_NS
         self._first_change_at = min(change.at for change in subject.config.changes)
         # The time of the previous `look`, and the number of the next term to check.
         self._sampled_at, self._next_term = 0, 1
@@ -59,7 +61,9 @@ class RunningQuorum(Base):
         earliest_approval = min(
             (time for time in self._first_up.values() if self._could_approve(time, old, new)), default=0
         )
-        recently_up = [node_id for node_id, last in self._last_up.items() if last >= earliest_approval - UNNOTICED_NS]
+        recently_up = [
+            node_id for node_id, last in self._last_up.items() if last >= earliest_approval - self._unnoticed_ns
+        ]
         if not self._is_quorum(new, recently_up):
             seats = f"{weigh(new, recently_up)} of its {sum(new.values())} seats"
             self.report(world, -1, f"term {number} has begun, but only {seats} have run since its last approval")

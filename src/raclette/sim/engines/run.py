@@ -25,7 +25,7 @@ from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
-from raclette.sim.config import EPOCH_S, MINING_DIFFICULTY, MINING_INTERVAL_S
+from raclette.sim.config import EPOCH_S, MINING_DIFFICULTY, MINING_INTERVAL_S, SimConfig
 from raclette.sim.engines.chain import BlockRegistry, Work, WorkChain
 from raclette.sim.engines.delivery import Delivery, ReferenceDelivery
 from raclette.sim.engines.fault_plan import FaultPlan, make_plan
@@ -35,6 +35,7 @@ from raclette.sim.engines.world import EngineLoop
 from raclette.sim.fast import choose_kernel
 from raclette.sim.faults import Fault
 from raclette.sim.hash_rates import Rate, split_power
+from raclette.sim.liveness import Heights, LivenessJudge
 from raclette.sim.models import NetworkModel, make_model
 from raclette.sim.topology import random_regular
 from raclette.sim.world import make_seal, make_signatures, node_ids
@@ -71,7 +72,7 @@ class Decision:
 class EnginesReport:
     """Result of a run; apart from `kernel`, it is the same on every kernel.
 
-    `complete`: every node that is not permanently down has decided all work. `sent`, `bytes` (with 90 bytes of overhead
+    `complete`: liveness has held (`sim.liveness`), so the work is decided. `sent`, `bytes` (with 90 bytes of overhead
     each) and `delivered` count messages by kind, and `lost` by reason.
     """
 
@@ -220,6 +221,21 @@ class EnginesRun:
         neighbours = random_regular(nodes, degree, seed) if degree else None
         self.delivery = self._make_delivery(choose_kernel(kernel), model, plan, neighbours)
         self.world.delivery = self.delivery  # set afterwards, since each needs the other
+        judged = SimConfig(
+            protocol=protocol,
+            nodes=nodes,
+            observers=observers,
+            seed=seed,
+            topology="regular" if degree else "full",
+            degree=degree,
+            parameters=parameters or {},
+            accounts=nodes,
+            faults=tuple(faults),
+        )
+        self._judge = LivenessJudge(judged, limit=deadline)
+        # After `run`: which nodes had to decide the work, and why liveness has failed, if it has.
+        self.roster = self._judge.roster(0)
+        self.liveness_failure = ""
 
     @classmethod
     def make(cls, **arguments: Any) -> "EnginesRun":
@@ -236,13 +252,41 @@ class EnginesRun:
         gc.disable()
         try:
             world.start()
-            complete = world.run_until(self._deadline)
-            if complete:
+            self._run_until_decided()
+            running = {node.index: Heights() for node in world.nodes if node.alive}  # engines have no goal of heights
+            self.roster = self._judge.roster(world.now)
+            self.liveness_failure = self._judge.failure(world.now, running, self._undecided)
+            if not self.liveness_failure:
                 world.drain()
         finally:
             if was_enabled:
                 gc.enable()
-        return self._report(complete)
+        return self._report(complete=not self.liveness_failure)
+
+    def _run_until_decided(self) -> None:
+        """Run until the required nodes are done, or until the deadline. A fault excuses a node once it has begun."""
+        world = self.world
+        for begin in sorted({span.begin for span in self._judge.unawaited if span.begin <= self._deadline}):
+            if world.run_until(begin):
+                return
+            world.wait_for(self._judge.roster(begin).required)
+        world.run_until(self._deadline)
+
+    def _undecided(self, nodes: Sequence[int]) -> str:
+        behind = sum(1 for node in nodes if not self.world.nodes[node].is_done)
+        return f"{behind} of {len(nodes)} nodes have not decided all transactions" if behind else ""
+
+    def first_conflict(self) -> tuple[int, int] | None:
+        """Return the time and height at which a second block first became final at one height; None if none did."""
+        blocks, final_hashes = self.world.registry.blocks, dict[int, bytes]()
+        for block_hash, time in self.world.first_finalised.items():
+            # Finalising a block also finalises its ancestors.
+            header = blocks[block_hash].header
+            while header.number and final_hashes.get(header.number) != header.hash:
+                if final_hashes.setdefault(header.number, header.hash) != header.hash:
+                    return time, header.number
+                header = blocks[header.parent_hash].header
+        return None
 
     # --- making ---------------------------------------------------------------------------------------------------
 
@@ -313,9 +357,10 @@ class EnginesRun:
         )
 
     def _decisions(self) -> list[Decision]:
-        """Return the common prefix of the running nodes' chains."""
+        """Return the common prefix of the chains of the required nodes that run; without any, the longest chain."""
         world = self.world
-        alive = [node for node in world.nodes if node.alive]
+        alive = [node for node in world.nodes if node.alive and node.index not in self.roster.excused]
+        alive = alive or [max(world.nodes, key=lambda node: node.chain.finalized.number)]
         decisions: list[Decision] = []
         # With BFT finality (`needs_certificate`) only final blocks count as decided; otherwise all up to the head do.
         tips = [node.chain.finalized if node.engine.needs_certificate else node.chain.head for node in alive]

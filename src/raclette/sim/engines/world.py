@@ -14,7 +14,7 @@ callbacks. Their order never depends on insertion (see `schedule`). Times are vi
 - A *seal* is a proof of work. Nothing is searched: the time to find one is drawn.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from heapq import heappop, heappush
 from typing import Any, NamedTuple, TypeAlias
@@ -91,7 +91,7 @@ class Node:
     counter: int = 0  # the last number given to a timer or search
     crashes: int = 0
     asked: dict[bytes, int] = field(default_factory=dict)  # for `delivery`: requested block -> empty responses so far
-    is_done: bool = False  # whether it has settled all work, or is planned to crash for good
+    is_done: bool = False  # whether it runs and has settled all work
     # The engine's optional method `ballot`, with which `delivery` recognises the votes that it may hold back.
     counts: Callable[[Message], VoteInfo | None] | None = None
 
@@ -141,6 +141,8 @@ class EngineLoop:
         self.accusations: list[Accusation] = []
         # By block hash: when each node settled it (-1: not yet).
         self.settled: dict[bytes, list[int]] = {}
+        # By block hash: when a node first finalised it. Unlike the nodes' chains, this survives a wiped disk.
+        self.first_finalised: dict[bytes, int] = {}
         self._total_items = registry.work.total
         self._make_engine = make
         self._seal = seal
@@ -167,7 +169,8 @@ class EngineLoop:
             chain = WorkChain(registry, chain_id)
             power = hash_power[index] if hash_power else 0
             self.nodes.append(Node(index, node_id, chain, make(index, chain, {}), power))
-        self.unfinished_nodes = len(self.nodes)  # the number of nodes that are not `is_done`
+        self._awaited = set(range(len(ids)))
+        self.unfinished_nodes = set(self._awaited)  # the awaited nodes that are not `is_done`
         # (votes, their hash for the trace). `delivery` appends them, and `dispatch` gives them to the current node.
         self.released_votes: list[tuple[Gathered, int]] = []
         self._adopted = False  # whether the engine has just moved its head, so that it may need a `Pending`
@@ -198,14 +201,15 @@ class EngineLoop:
             self.schedule(down.begin, place(Kind.FAULT, down.node), number, 0, self._crash, down)
             if down.end < NEVER:
                 self.schedule(down.end, place(Kind.FAULT, down.node), number, 1, self._restart, down)
-            else:
-                # The run does not wait for a node that never restarts.
-                self.nodes[down.node].is_done = True
-                self.unfinished_nodes -= 1
         self.schedule(work.start, place(Kind.CLIENT, 0), 0, 0, self._announce_batch, argument=1)
 
+    def wait_for(self, nodes: Iterable[int]) -> None:
+        """Let `run_until` wait only for these nodes, instead of all."""
+        self._awaited = set(nodes)
+        self.unfinished_nodes = {index for index in self._awaited if not self.nodes[index].is_done}
+
     def run_until(self, horizon: int) -> bool:
-        """Run up to and including the time `horizon`, or until every node is done; return whether all are."""
+        """Run up to and including the time `horizon`, or until the awaited nodes are done; return whether they are."""
         self._run(horizon, until_done=True)
         if self.unfinished_nodes:
             self._advance_clock(horizon)
@@ -280,7 +284,9 @@ class EngineLoop:
     def _crash(self, down: Downtime) -> None:
         node = self.nodes[down.node]
         self.trace.update(trace.encode_event(self.now, node.index, _CRASH_CODE, 0))
-        node.alive = False
+        node.alive = node.is_done = False
+        if node.index in self._awaited:
+            self.unfinished_nodes.add(node.index)
         node.crashes += 1
         node.timers.clear()
         node.searching = 0
@@ -297,6 +303,7 @@ class EngineLoop:
             node.chain = node.chain.durable_copy()  # only the final blocks survive
         node.install(self._make_engine(node.index, node.chain, dict(node.records)))
         node.alive = True
+        self._check_done(node, node.chain.finalized)
         self.delivery.on_restart(node.index)
         self.dispatch(node, Started(EPOCH + self.now))
         if node.chain.has_pending(node.chain.head):
@@ -353,6 +360,7 @@ class EngineLoop:
         node.chain.adopt(effect.block_hash)
         self._adopted = True
         if not node.engine.needs_certificate:
+            self._check_done(node, node.chain.head)
             header: Header | None = node.chain.head
             # A reorganisation adopts several blocks at once, so walk back to a settled block or to genesis.
             while header is not None and header.number and not self._has_settled(node, header):
@@ -361,8 +369,10 @@ class EngineLoop:
 
     def _finalize(self, node: Node, effect: Finalize) -> None:
         node.chain.finalize(effect.block_hash, effect.certificate)
+        self.first_finalised.setdefault(effect.block_hash, self.now)
         if node.engine.needs_certificate:
             self._settle(node, node.chain.finalized)
+            self._check_done(node, node.chain.finalized)
 
     def _certify(self, node: Node, effect: Certify) -> None:
         node.chain.keep_certificate(effect.block_hash, effect.certificate)
@@ -371,15 +381,18 @@ class EngineLoop:
         return header.hash in self.settled and self.settled[header.hash][node.index] >= 0
 
     def _settle(self, node: Node, header: Header) -> None:
-        """Record when the node first settled this block, and mark the node done if the block completes the work."""
+        """Record when the node first settled this block."""
         times = self.settled.get(header.hash)
         if times is None:
             times = self.settled[header.hash] = [-1] * len(self.nodes)
         if times[node.index] < 0:
             times[node.index] = self.now
-        if not node.is_done and self.registry.items_included[header.hash] >= self._total_items:
+
+    def _check_done(self, node: Node, settled: Header) -> None:
+        """Mark the node as done if the block that it has `settled` completes the work."""
+        if not node.is_done and self.registry.items_included[settled.hash] >= self._total_items:
             node.is_done = True
-            self.unfinished_nodes -= 1
+            self.unfinished_nodes.discard(node.index)
 
     def _accuse(self, node: Node, effect: Accuse) -> None:
         self.accusations.append(Accusation(self.now, node.index, effect.peer, effect.reason, effect.evidence))

@@ -19,16 +19,17 @@ from raclette.sim.faults.processes import (
     SlowProcessor,
     Standstill,
 )
+from raclette.sim.faults.spans import timeline_of
 from raclette.sim.kernel import Kind
 from raclette.sim.world import World
 
 
 def plan_faults(world: World, faults: Sequence[Fault]) -> None:
     """Schedule the start of each fault, and its end unless its duration `lasting` is 0 (permanent)."""
-    for number, fault in enumerate(faults):
-        world.plan(fault.at, Kind.FAULT, 0, number, lambda f: f.begin(world), fault)
-        if fault.lasting:
-            world.plan(fault.at + fault.lasting, Kind.FAULT, 0, number, lambda f: f.end(world), fault)
+    for number, (begin, end, fault) in enumerate(timeline_of(faults)):
+        world.plan(begin, Kind.FAULT, 0, number, lambda f: f.begin(world), fault)
+        if end is not None:
+            world.plan(end, Kind.FAULT, 0, number, lambda f: f.end(world), fault)
 
 
 def quiet_from(faults: Sequence[Fault]) -> int:

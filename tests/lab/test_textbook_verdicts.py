@@ -1,0 +1,277 @@
+"""Tests of the judge: a textbook's cases get the verdict that theory predicts, on every host and for every protocol."""
+
+import asyncio
+from typing import NamedTuple
+
+import pytest
+
+from raclette import PROTOCOLS
+from raclette.deploy.links import Loopback
+from raclette.lab.scenario import ScenarioError, resolve, run_seed, scenario_from, to_config, verdict
+from raclette.lab.testbed.namespaces import open_namespaces, why_not
+from raclette.lab.testbed.run import run_on_processes
+from raclette.sim.attacks import Selfish, run_attack
+
+HOLDS, STALLS, FORKS = "holds", "stalls", "forks"
+SAFETY = {"agreement", "finality-kept", "common-prefix"}
+PARAMETERS = {
+    "ballot": {
+        "quorum": "2/3",
+        "block_interval_s": 1,
+        "window_ms": 500,
+        "claim_bound_ms": 200,
+        "round_ms": 500,
+        "initial_difficulty": 1 << 20,
+    },
+    "nakamoto": {"block_interval_s": 1, "initial_difficulty": 1 << 20},
+}
+
+
+class Case(NamedTuple):
+    """Faults among four nodes, and theory's verdict where a quorum decides and among miners (None: chance decides)."""
+
+    faults: list
+    voters: str
+    miners: str | None
+    excused: dict | None = None
+    payments: int = 12
+
+
+def crash(*nodes, **keys):
+    return {"kind": "crash", "at": "2s", "nodes": list(nodes), "mode": "clean"} | keys
+
+
+def split(*nodes, lasting="1000h"):
+    return {"kind": "partition", "at": "2s", "for": lasting, "groups": [list(nodes), "rest"]}
+
+
+CASES = {
+    "no-fault": Case([], HOLDS, HOLDS),
+    "no-payments": Case([], HOLDS, HOLDS, payments=0),
+    "f-down": Case([crash(3)], HOLDS, HOLDS, {"down": [3]}),
+    "leader-down": Case([crash(0)], HOLDS, HOLDS, {"down": [0]}),
+    "f+1-down": Case([crash(2, 3)], STALLS, HOLDS, {"down": [2, 3]}),
+    "f+1-return": Case([crash(2, 3, **{"for": "2s"})], HOLDS, HOLDS),
+    "all-down": Case([crash(0, 1, 2, 3, stagger="100ms")], STALLS, STALLS),
+    "deaf": Case([{"kind": "lose-frames", "at": "2s", "node": 3}], HOLDS, HOLDS, {"cut off": [3]}),
+    "minority-cut-off": Case([split(0)], HOLDS, STALLS, {"cut off": [0]}),
+    "half-cut-off": Case([split(0, 1)], STALLS, STALLS),
+    "half-returns": Case([split(0, 1, lasting="2s")], HOLDS, HOLDS),
+    "one-down-one-cut-off": Case([crash(3), split(0)], STALLS, STALLS),
+    "all-wiped": Case([crash(0, 1, 2, 3, wipe=True, at="5s", **{"for": "1s"})], FORKS, None),
+}
+
+
+def prediction(protocol, case):
+    return case.miners if protocol == "nakamoto" else case.voters
+
+
+def scenario_of(protocol, fidelity, case):
+    raw = {"fidelity": fidelity, "protocol": {"name": protocol} | PARAMETERS.get(protocol, {}), "faults": case.faults}
+    workload = {"count": case.payments, "rate": 2}
+    if fidelity == "full":
+        settle = 120 if prediction(protocol, case) == HOLDS else 8  # a run that holds ends as soon as it has settled
+        stop = {"seconds": 1, "blocks": 2 if case.payments else 0, "limit": 12, "settle": settle}
+        return scenario_from(raw | {"workload": workload | {"accounts": 12}, "stop": stop})
+    if PROTOCOLS[protocol].seals:
+        return scenario_from(raw | {"stop": {"blocks": 12}})
+    return scenario_from(raw | {"workload": workload, "stop": {"blocks": 12, "limit": 40}})
+
+
+def verdict_of(report):
+    failed = {violation["checker"] for violation in report["violations"]}
+    if failed & SAFETY:
+        return FORKS
+    return STALLS if "liveness" in failed else failed or HOLDS
+
+
+def check(report, protocol, case):
+    predicted = prediction(protocol, case)
+    if protocol == "nakamoto" and report["fidelity"] == "engine":
+        predicted = HOLDS  # this host has no time limit, so every partition heals
+    assert verdict_of(report) == predicted, report["violations"]
+    if predicted == HOLDS and report["fidelity"] != "engine":
+        assert report["transactions"] == case.payments
+    if predicted == case.voters == HOLDS and protocol != "nakamoto":
+        assert report["excused"] == (case.excused or {})
+
+
+def table():
+    return [
+        pytest.param(protocol, case, id=f"{protocol}-{name}")
+        for protocol in PROTOCOLS
+        for name, case in CASES.items()
+        if protocol != "nakamoto" or case.miners
+    ]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("protocol", "case"), table())
+def test_whole_nodes_get_the_predicted_verdict(protocol, case):
+    check(run_seed(scenario_of(protocol, "full", case), 1).report, protocol, case)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("protocol", "case"), table())
+def test_engines_get_the_predicted_verdict_or_refuse_the_case(protocol, case):
+    kinds = {fault["kind"] for fault in case.faults}
+    if protocol in ("ballot", "hybrid") or "lose-frames" in kinds or (protocol == "nakamoto" and "crash" in kinds):
+        with pytest.raises(ScenarioError, match='fidelity = "engine"'):
+            run_seed(scenario_of(protocol, "engine", case), 1)
+    else:
+        check(run_seed(scenario_of(protocol, "engine", case), 1).report, protocol, case)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fidelity", ["full", "engine"])
+def test_nodes_that_all_crash_keep_the_height_that_they_had_reached(fidelity):
+    report = run_seed(scenario_of("pbft", fidelity, CASES["all-down"]), 1).report
+    assert report["height"] >= 2
+    assert report["virtual_ms"] >= 2_300
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fidelity", ["full", "engine"])
+def test_majority_that_stalls_although_it_has_a_quorum_fails(fidelity):
+    heavy_loss = {"kind": "impair", "at": "2s", "for": "1000h", "loss": "99.9%"}
+    report = run_seed(scenario_of("pbft", fidelity, Case([crash(3), heavy_loss], STALLS, None)), 1).report
+    assert verdict_of(report) == STALLS
+    assert "quorum" not in report["violations"][0]["detail"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "mishap", [lambda world: world.crash(2, "clean"), lambda world: world.network.deafen(2, 1 << 62)]
+)
+def test_node_that_fails_without_a_planned_fault_fails_the_run(mishap):
+    scenario = scenario_from({"nodes": 7, "faults": [crash(6)], "workload": {"count": 4}, "stop": {"settle": 5}})
+    report = run_seed(scenario, 1, before=lambda simulation: mishap(simulation.world)).report
+    assert (verdict_of(report), report["excused"]) == (STALLS, {"down": [6]})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("keys", "down", "predicted"),
+    [
+        ({}, [2, 3], STALLS),
+        ({"nodes": 6, "observers": 2}, [3, 4, 5], HOLDS),
+        ({"protocol": {"weights": [7, 1, 1, 1]}}, [2, 3], HOLDS),
+        ({"protocol": {"weights": [7, 1, 1, 1]}}, [0], STALLS),
+        ({"protocol": "ballot"}, [2, 3], HOLDS),
+        ({"protocol": "ballot"}, [1, 2, 3], STALLS),
+        ({"protocol": "senate", "nodes": 3}, [2], STALLS),
+    ],
+)
+def test_quorum_is_weighed_even_if_no_payment_waits(keys, down, predicted):
+    raw = {"faults": [crash(*down)], "workload": {"count": 0}, "stop": {"seconds": 3, "settle": 10}}
+    assert verdict_of(run_seed(scenario_from(raw | keys), 1).report) == predicted
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("protocol", "key"),
+    [("pbft", "blocks"), ("senate", "final_blocks"), ("nakamoto", "final_blocks"), ("ballot", "final_blocks")],
+)
+def test_unreachable_goal_is_named_as_the_files_mistake(protocol, key):
+    scenario = scenario_from({"protocol": protocol, "workload": {"count": 3}, "stop": {key: 50, "settle": 40}})
+    result = verdict("case", scenario, [run_seed(scenario, 1)])
+    assert result["violations"] == []
+    assert f"The scenario has a mistake: stop.{key} = 50 cannot be reached" in " ".join(result["answer"])
+    assert result["virtual_ms"] < 60_000
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["nakamoto", {"name": "pbft", "idle_interval_ms": 30_000}])
+def test_goal_that_needs_more_time_fails_and_says_so(protocol):
+    raw = {"protocol": protocol, "workload": {"count": 0}, "stop": {"blocks": 50, "limit": 10, "settle": 5}}
+    (violation,) = run_seed(scenario_from(raw), 1).violations
+    assert "too short" in violation["detail"]
+
+
+@pytest.mark.slow
+def test_distant_follower_of_a_chain_that_never_rests_has_settled():
+    rates = ["1Gbit/s", "1Gbit/s"]
+    network = {
+        "model": "regions",
+        "regions": ["near", "far"],
+        "latencies": [["1ms", "2s"], ["2s", "1ms"]],
+        "upload": rates,
+        "download": rates,
+        "nodes": {"near": 6, "far": 1},
+    }
+    raw = {"nodes": 7, "protocol": {"idle_interval_ms": 1_000}, "network": network, "workload": {"count": 3}}
+    report = run_seed(scenario_from(raw | {"stop": {"settle": 15}}), 1).report
+    assert (report["violations"], report["virtual_ms"]) == ([], 25_000)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("ledger", ["bank", "coins", "evm", "community"])
+def test_accounts_without_money_send_no_payments(ledger):
+    stake = {"kind": "list", "values": [0, 1, 0, 10**18]}
+    report = run_seed(
+        scenario_from({"ledger": ledger, "stake": stake, "workload": {"accounts": 4, "count": 30}}), 1
+    ).report
+    assert (report["violations"], report["transactions"]) == ([], 30)
+
+
+# Real processes
+
+
+def run_testbed(scenario, folder):
+    config = to_config(resolve(scenario, 1))
+    needs_emulator = any(fault.kind != "crash" for fault in config.faults)
+    if needs_emulator and why_not():
+        pytest.skip(why_not())
+
+    async def run():
+        wires = await open_namespaces(config.nodes, config.network, 1) if needs_emulator else Loopback()
+        try:
+            return (await run_on_processes(config, folder / "run", wires)).report
+        finally:
+            await wires.close()
+
+    return asyncio.run(run())
+
+
+@pytest.mark.long
+@pytest.mark.live
+@pytest.mark.parametrize(("protocol", "case"), [each for each in table() if "deaf" not in each.id])
+def test_processes_get_the_predicted_verdict(protocol, case, tmp_path):
+    check(run_testbed(scenario_of(protocol, "full", case), tmp_path), protocol, case)
+
+
+# Attackers on both sides of one half
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("strategy", ["selfish", "stubborn"])
+@pytest.mark.parametrize("fidelity", ["instant", "full"])
+@pytest.mark.parametrize(("share", "least", "most", "predicted"), [(0.2, 0, 0.3, HOLDS), (0.75, 0.9, 1, FORKS)])
+def test_withholding_pool_takes_the_chain_only_with_a_majority(strategy, fidelity, share, least, most, predicted):
+    raw = {"fidelity": fidelity, "protocol": {"name": "nakamoto", "difficulty_rule": "fixed"}, "beyond": True}
+    if fidelity == "instant":
+        raw["attacker"] = {"strategy": strategy, "share": share, "blocks": 400}
+    else:
+        liars = [{"kind": strategy, "nodes": [0], "power": share}]
+        raw |= {"nodes": 3, "liars": liars, "workload": {"count": 4}, "stop": {"blocks": 50}}
+    report = run_seed(scenario_from(raw), 1).report
+    (pool,) = (group for name, group in report["attack"]["groups"].items() if name != "honest")
+    assert least <= pool["revenue"] <= most
+    assert verdict_of(report) == predicted
+
+
+@pytest.mark.slow
+def test_double_spend_that_is_ahead_at_the_end_is_played_out():
+    liars = [{"kind": "private-chain", "nodes": [0], "power": 0.8, "confirmations": 12}]
+    raw = {"protocol": "nakamoto", "nodes": 3, "beyond": True, "liars": liars, "workload": {"count": 1}}
+    report = run_seed(scenario_from(raw | {"stop": {"blocks": 4}}), 1).report
+    (pool,) = (group for name, group in report["attack"]["groups"].items() if name != "honest")
+    assert (pool["successes"], pool["censored"]) == (1, 0)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("gamma", [0, 0.5, 1])
+def test_both_kernels_publish_the_same_lead(gamma):
+    reference, fast = (run_attack(Selfish(), 0.7, gamma, 300, kernel=kernel) for kernel in ("reference", "fast"))
+    assert reference == fast
+    assert reference.pool_main > 0.9 * reference.height
