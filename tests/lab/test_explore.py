@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from random import Random
-from types import MappingProxyType
+from types import MappingProxyType, SimpleNamespace
 from typing import Any
 
 import pytest
@@ -20,6 +20,7 @@ from raclette.lab.explore import ExploreConfig, copying, explore, exploring, sea
 from raclette.lab.explore.copying import Copier
 from raclette.lab.explore.fingerprints import Fingerprints, Signatures
 from raclette.lab.explore.moves import Move
+from raclette.lab.explore.transitions import Broken, Machine
 from raclette.lab.hunt import read_replay, run_schedule, run_seed
 from raclette.lab.hunt.outcome import Breach
 from raclette.lab.hunt.tactics import TURNS
@@ -220,3 +221,11 @@ def test_explore_does_not_pass_after_a_failure_of_its_own(
     done = CliRunner().invoke(app, ["explore", "simplex", "--deviations", "1", "--json"])
     assert done.exit_code == 1
     assert said in json.loads(done.stdout)["inconclusive"]
+
+
+@pytest.mark.parametrize(("liar", "named"), [(-1, 1), (0, 2), (1, 2), (2, 1)])
+def test_fork_names_the_replica_by_its_place_among_all(liar: int, named: int) -> None:
+    machine = SimpleNamespace(locals=[SimpleNamespace(finals=(7, 8)), SimpleNamespace(finals=(9,))], _agreed=set())
+    with pytest.raises(Broken) as raised:
+        Machine._check_agreement(machine, (0, 1, 0), liar)
+    assert raised.value.breach.node == named

@@ -457,6 +457,9 @@ class ReplicaHost(EngineWorld):
                 replica.boots,
                 hash_of(replica.engine),
                 self._hash_chain(replica.chain),
+                hash_of(
+                    replica.votes
+                ),  # a crash can erase them from the engine, but not from the check of equivocation
                 hash_of(disk.records),
                 hash(tuple(hash_of(block.hash) for block, _ in disk.finals)),
                 hash_of(disk.head),

@@ -409,7 +409,7 @@ class Machine:
         """Check agreement and build the state. An empty net gets a wait or a transaction, unless the run is over."""
         sent, liar = unpack(packed)
         honest = local_states if liar < 0 else local_states[:liar] + local_states[liar + 1 :]
-        self._check_agreement(honest)
+        self._check_agreement(honest, liar)
         if net == EMPTY:
             if not self._all_settled(honest, sent):
                 item: Any = self._next_timer(local_states)
@@ -440,15 +440,16 @@ class Machine:
             all(local.has == (1 << sent) - 1 for local in summaries) and len({local.head for local in summaries}) == 1
         )
 
-    def _check_agreement(self, local_states: tuple[int, ...]) -> None:
-        """Check agreement: each replica's final chain is a prefix of the longest."""
+    def _check_agreement(self, local_states: tuple[int, ...], liar: int) -> None:
+        """Check that each final chain is a prefix of the longest. The states omit that of `liar`, unless it is -1."""
         finals = tuple([self.locals[number].finals for number in local_states])
         if finals in self._agreed or is_omitted("agreement"):
             return
         longest = max(finals, key=len)
-        for place, own in enumerate(finals):
+        for index, own in enumerate(finals):
             if own != longest[: len(own)]:
                 height = next(at for at, (one, other) in enumerate(zip(own, longest, strict=False), 1) if one != other)
+                place = index + 1 if 0 <= liar <= index else index
                 raise Broken(Breach("agreement", f"height {height}: two final blocks", node=place))
         self._agreed.add(finals)
 
