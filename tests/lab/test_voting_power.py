@@ -16,6 +16,7 @@ from raclette.protocols.ballot.weights import register_of
 from raclette.sim.simulate import Simulation
 
 pytestmark = pytest.mark.slow
+SAFE = {"ballot": {"quorum": "2/3"}}  # its default quorum tolerates no liar
 CRASH = {"kind": "crash", "at": "1s", "for": "1s"}
 
 
@@ -95,7 +96,9 @@ def test_voting_power_and_selected_shares_match_the_genesis(name: str) -> None:
 @pytest.mark.parametrize("accounts", [3, 8, 100])
 def test_stated_share_is_a_share_of_the_voters_stake(name: str, accounts: int) -> None:
     tables = {"groups": {"bad": [0]}, "stake": {"kind": "shares", "shares": {"bad": "10%"}}, "liars": silent("10%")}
-    resolved = resolved_of(name, nodes=9, observers=1, workload={"count": 1, "accounts": accounts}, **tables)
+    resolved = resolved_of(
+        name, nodes=9, observers=1, workload={"count": 1, "accounts": accounts}, parameters=SAFE.get(name), **tables
+    )
     others = min(accounts, 8) - 1
     assert held_in_genesis(resolved) == pytest.approx([0.1, *[0.9 / others] * others, *[0] * (8 - others)])
     assert (list(resolved.liars), resolved.beyond) == ([0], "")
@@ -138,6 +141,7 @@ def test_shares_that_the_voters_cannot_hold_run_with_a_note(group: list[int]) ->
 def test_tolerance_weighs_the_liars(name: str, said: str) -> None:
     amounts = [30, *[1] * 10]
     tables = {"parameters": {"weights": amounts}} if name == "pbft" else {"stake": {"kind": "list", "values": amounts}}
+    tables.setdefault("parameters", SAFE.get(name))
     assert resolved_of(name, nodes=11, liars=silent([1, 2, 3, 4]), **tables).beyond == ""
     # Release 0.21 accepts one liar of eleven, so it needs no `beyond = true`.
     assert said in resolved_of(name, nodes=11, liars=silent([0]), **tables).beyond

@@ -17,11 +17,14 @@ def too_many(
     voters: int,
     power: Sequence[int],
     parameters: Mapping[str, Any] = MappingProxyType({}),
+    *,
+    lenient: bool = False,
 ) -> str:
     """Describe how `liars` exceed the protocol's bound, or return "" if they do not.
 
     Nodes 0 to `voters` - 1 vote or mine; the rest only observe. `power` is each node's relative stake, hash power or
-    voting weight. `parameters` override the protocol's defaults.
+    voting weight. `parameters` override the protocol's defaults. With `lenient`, the protocol's `lenient_check`
+    applies, if it has one. Raises ConfigError for invalid parameters.
     """
     if not liars:
         return ""
@@ -36,17 +39,28 @@ def too_many(
             if byzantine_voters > tolerated
             else ""
         )
-    excess = claim.check(liars, voters, power, parameters)
+    check = (definition.declared.lenient_check if lenient else None) or claim.check
+    excess = check(liars, voters, power, parameters)
     return f"{excess}: {protocol} tolerates {claim.text}" if excess else ""
 
 
-def too_many_in_terms(protocol: str, liars: Collection[int], terms: Sequence[Mapping[int, int]]) -> str:
+def too_many_in_terms(
+    protocol: str,
+    liars: Collection[int],
+    terms: Sequence[Mapping[int, int]],
+    parameters: Mapping[str, Any] | None = None,
+) -> str:
     """Describe the first term in which the liars have more seats than the protocol tolerates, or return "".
 
     A *term* is the period of one validator set. Each entry of `terms` maps node numbers to *seats* (voting weight).
+    Given the run's `parameters`, the protocol's claim applies too, with each seat as a voter.
     """
     for term, seats in enumerate(terms):
         lying, total = sum(seats.get(node, 0) for node in liars), sum(seats.values())
         if lying > (tolerated := find_protocol(protocol).liars(total)):
             return f"liars have {lying} of the {total} seats of term {term}; {protocol} tolerates {tolerated}"
+        if parameters is not None:
+            of_seats = {key: value for key, value in parameters.items() if key not in ("validators", "weights")}
+            if excess := too_many(protocol, range(lying), total, (1,) * total, of_seats):
+                return f"by the seats of term {term}, {excess}"
     return ""

@@ -83,6 +83,8 @@ class Declaration:
             crashes are tolerated), else the bound of its `faults_and_quorum`, by default fewer than a third.
         claim: If set, the simulator checks scenarios against this claim instead of the count `liars`. A claim can also
             weigh stake or hash power, and cite a source.
+        lenient_check: A wider bound than `claim`. A scenario within it runs without `--beyond`, since releases up to
+            0.24 accept it, and the hunt draws its liars up to it.
         exam: Parameters that make blocks come soon, one set for each run of `raclette exam`.
         explore: Parameters for `raclette lab explore`, whose runs have very few blocks and must still reach periodic
             work. For example, PBFT sets `checkpoint_interval` to 1, so that every block causes a checkpoint.
@@ -136,6 +138,7 @@ class Declaration:
 
     liars: Callable[[int], int] | None = None
     claim: FaultTolerance | None = None
+    lenient_check: Check | None = None
 
     # Settings for tools. `lab explore` is the model checker, and `lab compare` simulates protocols side by side.
     exam: Sequence[Values] = field(default_factory=lambda: [{}])

@@ -45,7 +45,8 @@ def say_power(reports: Sequence[Report], plans: "Sequence[Resolved]") -> Iterato
         yield f"Liars held {shares} of the {plans[0].votes.unit} at the start."
     # A report has `beyond` set if the run deliberately had more liars than the protocol tolerates.
     if beyond := sum(bool(report.get("beyond")) for report in reports):
-        yield f"The liars exceeded what {reports[0]['protocol']} tolerates{_in_some_runs_text(beyond, len(reports))}."
+        who = "The liars" if any(report.get("liars") for report in reports) else "The wiped validators"
+        yield f"{who} exceeded what {reports[0]['protocol']} tolerates{_in_some_runs_text(beyond, len(reports))}."
 
 
 def say_empty_shares(plans: "Sequence[Resolved]") -> Iterator[str]:

@@ -29,6 +29,7 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol, unknown_protocol
 from raclette.sim.config import SimConfig, Workload, planned_terms
+from raclette.sim.faults import Crash
 from raclette.sim.liars import LiarSpec, find_liar
 from raclette.sim.voting_power import VotingPower, voting_power
 
@@ -83,7 +84,7 @@ def resolve(scenario: Scenario, seed: int) -> Resolved:
         stake=stake,
         liars={node: liars[node] for node in sorted(liars)},
         faults=faults,
-        beyond=_describe_excess(scenario, sorted(liars), votes),
+        beyond=_describe_excess(scenario, sorted(liars), votes) or _excess_by_wipes(scenario, liars, faults, votes),
         votes=votes,
         empty_shares=_empty_shares(scenario, liar_groups, faults),
     )
@@ -143,16 +144,31 @@ def _voting_power(scenario: Scenario, seed: int, power: tuple[int, ...], stake: 
         return VotingPower(amounts=power)
 
 
-def _describe_excess(scenario: Scenario, liars: Collection[int], votes: VotingPower) -> str:
-    """Describe how the liars exceed the protocol's bound, or return ""."""
+def _describe_excess(scenario: Scenario, liars: Collection[int], votes: VotingPower, *, lenient: bool = False) -> str:
+    """Describe how the liars exceed the protocol's bound, or return "". `lenient` selects that of `--beyond`."""
     protocol, voters = scenario.protocol, scenario.nodes - scenario.observers
+    claimed_under = None if lenient else protocol.parameters
     if scenario.changes:
-        return too_many_in_terms(protocol.name, liars, _seats_by_term(scenario))
+        return too_many_in_terms(protocol.name, liars, _seats_by_term(scenario), claimed_under)
     if votes.unit == "seats":
         if max(votes.amounts) > 1:  # weighted validators: count seats, as for a single term
-            return too_many_in_terms(protocol.name, liars, [dict(enumerate(votes.amounts))])
+            return too_many_in_terms(protocol.name, liars, [dict(enumerate(votes.amounts))], claimed_under)
         voters = sum(votes.amounts)  # only nodes with a seat vote
-    return too_many(protocol.name, liars, voters, votes.amounts, protocol.parameters)
+    try:
+        return too_many(protocol.name, liars, voters, votes.amounts, protocol.parameters, lenient=lenient)
+    except ConfigError:  # invalid parameters, which `check_parameters` reports by key
+        return ""
+
+
+def _excess_by_wipes(
+    scenario: Scenario, liars: Collection[int], faults: Iterable[FaultPlan], votes: VotingPower
+) -> str:
+    """Describe the excess if wiped validators count as Byzantine, since they have forgotten their votes."""
+    wiped = {fault.node for plan in faults if isinstance(fault := plan.fault, Crash) and fault.wipe and fault.lasting}
+    if not wiped or votes.unit == "hash power":
+        return ""
+    excess = _describe_excess(scenario, sorted({*liars, *wiped}), votes)
+    return f"counting wiped validators, {excess}" if excess else ""
 
 
 def _empty_shares(
@@ -192,24 +208,28 @@ def _resolve_race(scenario: Scenario, seed: int) -> Resolved:
 def refuse_excess_liars(resolved: Resolved) -> None:
     """Raise ScenarioError if the liars exceed the protocol's bound and the flag `scenario.beyond` is not set.
 
-    If they exceed it only because stakes or seats are unequal, the run goes ahead and its report says so. This keeps
-    scenarios valid that releases up to 0.21 accept.
+    If they exceed it only because stakes or seats are unequal, by wipes, or within the protocol's `lenient_check`, the
+    run goes ahead and its report says so. This keeps the scenarios of earlier releases valid.
     """
-    if resolved.beyond and not resolved.scenario.beyond and not _is_tolerated_with_equal_votes(resolved):
+    if resolved.beyond and not resolved.scenario.beyond and not _runs_without_flag(resolved):
         seed = f" under seed {resolved.seed}" if len(resolved.scenario.seeds) > 1 else ""
         path = "attacker.share" if resolved.scenario.fidelity == "instant" else "liars"
         raise ScenarioError(path, f"{resolved.beyond}{seed}; to run it anyway, use --beyond (or beyond = true)")
 
 
-def _is_tolerated_with_equal_votes(resolved: Resolved) -> bool:
-    """Return whether the scenario would be within the bound if all voters had the same stake or seats."""
+def _runs_without_flag(resolved: Resolved) -> bool:
+    """Return whether the liars are within the lenient bound, or would be if all voters had the same stake or seats."""
     scenario, seed = resolved.scenario, resolved.seed
+    if scenario.fidelity != "instant" and not _describe_excess(scenario, resolved.liars, resolved.votes, lenient=True):
+        return True
     if resolved.votes.unit == "hash power":
         return False
     # Choose the liars again with equal weights, which is what `_divide_hash_power` returns without mining.
     groups = _choose_liars(scenario, seed, _divide_hash_power(scenario, seed))
     equal = (1,) * (scenario.nodes - scenario.observers) + (0,) * scenario.observers
-    return not _describe_excess(scenario, [node for group in groups for node in group], VotingPower(amounts=equal))
+    return not _describe_excess(
+        scenario, [node for group in groups for node in group], VotingPower(amounts=equal), lenient=True
+    )
 
 
 def _choose_liars(scenario: Scenario, seed: int, power: tuple[int, ...]) -> list[tuple[int, ...]]:

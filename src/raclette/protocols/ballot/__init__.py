@@ -33,6 +33,7 @@ from collections.abc import Sequence
 from raclette.chain.header import Header
 from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.ballot.certificate import decode_certificate
+from raclette.protocols.ballot.claim import CLAIM
 from raclette.protocols.ballot.engine import Ballot, make_engine
 from raclette.protocols.ballot.explanation import election_rules
 from raclette.protocols.ballot.parameters import Parameters
@@ -71,9 +72,8 @@ DECLARATION = Declaration(
     vote_weights=lambda parameters, members: (
         register_of(members).weights if parameters["voting_version"] == 1 else None
     ),
-    # The fault tolerance against which simulations check their Byzantine nodes; the strings word the error message. It
-    # is fixed at the value for the quorum q = 2/3: the parameter `faults` defaults to (2q - 1) / 3, which is 1/9.
-    claim=at_most_one_in(9, "voters", "a ninth of the weight", "with a quorum of two thirds (raclette docs ballot)"),
+    claim=CLAIM,
+    lenient_check=at_most_one_in(9, "voters", "a ninth of the weight", "with a quorum of two thirds").check,
     proposer=_miner,
     election=_votes,
     # For the explorer, which needs numbers in both versions. The engine's `status` has "by_stake" true in version 2.

@@ -5,7 +5,7 @@ committee orders transactions with an *inner* BFT protocol. `DECLARATION` descri
 """
 
 from raclette.protocols.declaration import Declaration, proposer_in_extra_data
-from raclette.protocols.hybrid.claim import CLAIM, fit_committee
+from raclette.protocols.hybrid.claim import CLAIM, LENIENT_CHECK, fit_committee
 from raclette.protocols.hybrid.day import day_of
 from raclette.protocols.hybrid.engine import HybridEngine, make_engine
 from raclette.protocols.hybrid.parameters import DEFAULT_INNER, Parameters
@@ -22,6 +22,7 @@ DECLARATION = Declaration(
     research=True,
     seals=True,
     # The tolerated Byzantine faults, and the choice of a committee size that tolerates one Byzantine node.
+    lenient_check=LENIENT_CHECK,
     claim=CLAIM,
     fit=fit_committee,
     # For display: who proposed a block, the latest committees, and the day that ordered a block.

@@ -7,26 +7,29 @@ the protocol's guarantees to hold. See spec/hybrid.md.
 
 from collections.abc import Collection, Sequence
 from fractions import Fraction
+from functools import partial
 
 from raclette.protocols.committee import VALIDATORS_MAX
 from raclette.protocols.declaration import FaultTolerance, Values, check_third
 from raclette.protocols.hybrid.parameters import Parameters
-from raclette.protocols.probabilities import by_lot
+from raclette.protocols.probabilities import by_blocks, by_lot
 
 # The accepted chance that a third of a committee is Byzantine, under the best mining strategy.
 RISK_LIMIT = 1e-3
 
 
-def _check(liars: Collection[int], voters: int, power: Sequence[int], parameters: Values) -> str:
+def _check(
+    liars: Collection[int], voters: int, power: Sequence[int], parameters: Values, *, lenient: bool = False
+) -> str:
     """Check the first committee, which genesis names, and the chance of a bad one among those that work elects.
 
     `liars` are node indexes, and `power` is the hash power by index (empty: equal among the `voters` validators).
     Returns why the liars are not tolerated, or an empty string if they are.
 
-    Each seat is treated as an independent draw, which the attacker wins with the chance `seat_share`. If blocks earn
-    the seats, withholding blocks raises that chance to at most share / (1 - share) (Pass and Shi 2017, FruitChains,
-    section 1). If fruits earn them, hoarding fruits raises it to at most share + share (1 - share) / 10 (see
-    `fruits.elect`).
+    If fruits earn the seats, each is an independent draw, and hoarding fruits raises the attacker's chance of it to at
+    most share + share (1 - share) / 10 (see `fruits.elect`). If blocks earn them, withholding raises its mean part to
+    share / (1 - share) (Pass and Shi 2017, FruitChains, section 1). Those seats come in streaks, which makes a bad
+    committee likelier than independent draws would; `lenient` ignores that.
     """
     # `written_out` adds the values that a new genesis gets by default.
     genesis_values = Parameters.written_out(parameters)
@@ -40,15 +43,18 @@ def _check(liars: Collection[int], voters: int, power: Sequence[int], parameters
     seat_share = share + share * (1 - share) / 10 if fruits else share / max(share, 1 - share)
     # The binomial chance that the attacker wins more than the tolerated f = (seats - 1) // 3 seats.
     chance = by_lot(Fraction(seat_share), seats, (seats - 1) // 3 + 1)
+    if chance <= RISK_LIMIT and not (fruits or lenient):
+        chance = by_blocks(Fraction(share).limit_denominator(), seats, (seats - 1) // 3 + 1)
     if chance <= RISK_LIMIT:
         return ""
     return (
         f"Byzantine nodes have {100 * share:.4g}% of the hash power, so they may win a third of a committee of {seats} "
-        f"seats with probability {float(chance):.2g}, above the limit of {RISK_LIMIT:g}; give them less hash power, or "
-        "raise committee_size"
+        f"seats with probability at least {float(chance):.2g}, above the limit of {RISK_LIMIT:g}; give them less "
+        "hash power, or raise committee_size"
     )
 
 
+LENIENT_CHECK = partial(_check, lenient=True)
 CLAIM = FaultTolerance(
     "less than a third of the seats of every committee: f = floor((n - 1) / 3) of those that genesis names, and of "
     f"the hash power so little that work elects a worse committee with probability {RISK_LIMIT:g} at most; no snail "

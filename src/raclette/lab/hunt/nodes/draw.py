@@ -289,7 +289,8 @@ def _draw_liars(random: Random, protocol: str, nodes: int) -> dict[int, LiarSpec
     if find_protocol(protocol).enrolls or _is_custom(protocol):
         # The one-third bound does not hold for stake-weighted or custom protocols, which declare their own.
         tolerated_liars = max(
-            (count for count in range(nodes) if not too_many(protocol, range(count), nodes, power=())), default=0
+            (count for count in range(nodes) if not too_many(protocol, range(count), nodes, power=(), lenient=True)),
+            default=0,
         )
     if not tolerated_liars or random.chance(1, 3):
         return {}

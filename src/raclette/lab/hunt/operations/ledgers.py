@@ -54,7 +54,11 @@ def _may_node_0_be_byzantine(config: SimConfig) -> bool:
     is_plain = not (config.changes or config.hash_shares or {"validators", "weights"} & set(config.parameters))
     voters = config.nodes - config.observers
     # `too_many` says whether these liars exceed what the protocol tolerates. The tuple gives each voter equal power.
-    return is_plain and config.topology == "full" and not too_many(config.protocol, [0], voters, (1,) * voters)
+    return (
+        is_plain
+        and config.topology == "full"
+        and not too_many(config.protocol, [0], voters, (1,) * voters, lenient=True)
+    )
 
 
 def _add_ballots(config: SimConfig, random: Random) -> SimConfig:

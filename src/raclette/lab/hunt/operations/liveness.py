@@ -136,7 +136,9 @@ def _can_progress_without(config: SimConfig, absent: Collection[int]) -> bool:
         joining = {node for before, after in pairwise(seats) for node in after if node not in before}
         return joining.isdisjoint(absent) and not too_many_in_terms(config.protocol, faulty, seats)
     power = config.balances[:nodes] if protocol.enrolls else config.hash_shares  # empty if all are equal
-    return not too_many(config.protocol, faulty, nodes - config.observers, power or (1,) * nodes, config.parameters)
+    return not too_many(
+        config.protocol, faulty, nodes - config.observers, power or (1,) * nodes, config.parameters, lenient=True
+    )
 
 
 def with_single_bridge(config: SimConfig, random: Random) -> SimConfig | None:
