@@ -6,6 +6,7 @@ import pstats
 import re
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 from typer.testing import CliRunner
@@ -223,3 +224,14 @@ def test_testbed_detects_duplicates_and_stalls_but_allows_unfinalised_forks() ->
     verdicts.liveness("3 transactions are not executed")
     assert [violation["checker"] for violation in verdicts.violations] == ["exactly-once", "liveness"]
     asyncio.run(verdicts.supply(0))
+
+
+def test_node_goes_on_only_when_the_last_of_its_overlapping_faults_has_ended() -> None:
+    node = AsyncMock()
+    faults = [Crash(1, 0, "clean", 2), Crash(2, 0, "clean", 3), Pause(6, 0, 5), Pause(7, 0, 1)]
+    calls = {}
+    for at, act in FaultPlan(faults, [node], Loopback()).acts:
+        asyncio.run(act())
+        calls |= {round(at * SECOND): name for name, _, _ in node.method_calls}
+        node.reset_mock()
+    assert calls == {1: "kill", 5: "spawn", 6: "suspend", 7: "suspend", 11: "resume"}

@@ -463,7 +463,7 @@ FAULT = '[[faults]]\nkind = "crash"\nat = "1s"\n'
         ),
         (
             'fidelity = "engine"\nprotocol = "nakamoto"\nobservers = 1\n',
-            'observers: with proof of work, a run with fidelity = "engine" cannot simulate observers',
+            'observers: does not apply with fidelity = "engine"; every mining engine mines',
         ),
     ],
 )

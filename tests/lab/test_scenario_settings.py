@@ -44,5 +44,5 @@ def test_scenario_refuses_a_wrong_setting(setting: dict[str, Any], said: str) ->
 
 
 def test_scenario_refuses_settings_without_whole_nodes() -> None:
-    with pytest.raises(ScenarioError, match='settings: do not apply with fidelity = "engine"'):
+    with pytest.raises(ScenarioError, match='settings: does not apply with fidelity = "engine"'):
         scenario_from({"fidelity": "engine", "settings": [{"name": "gather", "value": 0}]})

@@ -24,6 +24,7 @@ from raclette.lab.scenario.model import (
     Topology,
     Workload,
 )
+from raclette.lab.scenario.support import HOSTS, Ignored, Limited, Refused, Use
 from raclette.lab.scenario.values import show_duration, show_rate, show_share
 from raclette.protocols import PROTOCOLS
 from raclette.sim.liars import LIARS
@@ -73,18 +74,23 @@ Every key of a scenario file. [Write a scenario](../study/scenarios.md) is the g
 **`full`** runs whole nodes with gossip, sync, mempool and ledger, up to a few hundred.
 
 **`engine`** runs only the consensus engines, for hundreds of voters or thousands of miners. It has no clients, ledger
-or liars, so it cannot run `senate`. It supports network faults, and `crash` for voting protocols. Voters decide
-`stop.blocks` blocks with `workload.count` transactions in total. Miners make `stop.blocks` blocks of
+or liars. Voters decide `workload.count` transactions, rounded to `stop.blocks` equal batches, and the run ends when
+they have. Miners make `stop.blocks` blocks of
 `workload.block_bytes`, by default every ten minutes at `fixed` difficulty (`ema` if `half_life_s` or
-`minimum_difficulty` is set). Parameters for transactions, money or finality are rejected. Among miners, an `impair`
-fault lasts for the whole run, whatever its `for` says.
+`minimum_difficulty` is set). Their run waits for every partition to heal.
 
 **`instant`** runs a mining attack without a network, as papers model it. Three engines represent the attacker, the
-honest miners that receive its blocks first ([gamma](../concepts/glossary.md#mining)) and the rest. The file takes
-`[attacker]`, `[protocol]` and the top-level keys, except those for nodes, ledger and kernel. The default checkers are
+honest miners that receive its blocks first ([gamma](../concepts/glossary.md#mining)) and the rest.
+The default checkers are
 `common-prefix`, `chain-quality` and `attack-happened` (some block became stale). Optional are `fair-share` (revenue
 exceeds the hash power by at most six standard deviations) and `double-spend` (no payment is reverted).
 
+### What each host supports
+
+A key has its effect on every host unless this table lists it or its table. An ignored key gets a note in the report,
+and so does a fault that was planned for after the run's end.
+
+SUPPORT
 ## Verdicts
 
 Whole nodes, engines and the [testbed](../study/testbed.md) judge a run by the same rules.
@@ -143,7 +149,11 @@ _PLAIN = {int: "integer", str: "text", bool: "true or false", float: "number"}
 def page() -> str:
     """Return the page in Markdown."""
     simple = [(n, f) for n, f in Scenario.model_fields.items() if not _is_section(f)]
-    parts = [_HEAD, "## Top-level keys\n\nThey stand before the first table.\n", _rows(simple)]
+    parts = [
+        _HEAD.replace("SUPPORT", _support()),
+        "## Top-level keys\n\nThey stand before the first table.\n",
+        _rows(simple),
+    ]
     for title, model, more in _SECTIONS:
         parts.append(f"## `{title}`\n\n{_doc(model)}\n")
         parts.append(_rows((name, field) for name, field in model.model_fields.items() if not _is_section(field)))
@@ -211,13 +221,35 @@ def _type(annotation: Any, metadata: Sequence[Any]) -> str:
     return _PLAIN.get(annotation, "value")
 
 
+def _support() -> str:
+    """Return the table of the hosts' exceptions, with one row for all keys that are treated alike."""
+    rows: dict[tuple[str, ...], list[str]] = {}
+    for key in sorted({key for host in HOSTS for key in host.uses}):
+        rows.setdefault(tuple(_use_text(host.use_of(key)) for host in HOSTS), []).append(f"`{key}`")
+    lines = [("key", *(host.name for host in HOSTS)), ("---",) * (len(HOSTS) + 1)]
+    lines += [(", ".join(keys), *cells) for cells, keys in rows.items()]
+    return "".join(f"| {' | '.join(line)} |\n" for line in lines)
+
+
+def _use_text(use: Use | None) -> str:
+    match use:
+        case Refused():
+            return "refused"
+        case Ignored(why, when):
+            return f"ignored if {why}" if when else "ignored"
+        case Limited(how):
+            return how
+    return "yes"
+
+
 def _claims() -> str:
     claims = {name: protocol.declared.claim for name, protocol in PROTOCOLS.items()}
     rows = "".join(f"| `{name}` | {claim.text} |\n" for name, claim in claims.items() if claim)
     return (
         "More liars than a protocol tolerates need `--beyond` or `beyond = true`, which the report notes. "
-        "Liars count by their voting power. If only unequal stakes or seats put them beyond the bound, the run needs "
-        "no flag and gets the same note."
+        "Liars count by their voting power. A run needs no flag, and gets the same note, if it is beyond the bound "
+        "only by unequal stakes or seats, by wiped validators, by the `quorum` or `faults` of `ballot`, or because "
+        "withheld blocks win consecutive seats of `hybrid`."
         "\n\n| protocol | tolerates |\n|---|---|\n" + rows
     )
 
@@ -237,13 +269,12 @@ def _liars() -> str:
 
 
 def _faults() -> str:
-    words = {True: "yes", False: "no", None: "depends"}
-    lines = ["| kind | effect | keys | on real processes |", "|---|---|---|---|"]
+    lines = ["| kind | effect | keys |", "|---|---|---|"]
     for kind in fault_kinds().values():
         keys = ", ".join(f"`{key}`" + ("" if field.required else "?") for key, field in kind.keys.items())
         nodes = " or `nodes`" if kind.unfolds else ""
         keys = ", ".join(filter(None, ("`for`" if kind.must_end else "", keys)))
-        lines.append(f"| `{kind.name}` | {_cell(kind.summary)} | {keys}{nodes} | {words[kind.on_processes]} |")
+        lines.append(f"| `{kind.name}` | {_cell(kind.summary)} | {keys}{nodes} |")
     return (
         "\n".join(lines) + '\n\nKeys with "?" are optional. `groups` has at least two entries: lists of node numbers, '
         'counts, shares such as `"50%"`, or `"rest"`. '

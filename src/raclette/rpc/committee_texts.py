@@ -98,7 +98,10 @@ def outlook(current: Json) -> str:
     """Say when the next election or handover is due. `current` is the result of `raclette_committees`."""
     newest = current["days"][-1]
     event = f"handover to day {newest['day']}" if newest["state"] == "elected" else "next election"
-    return f"Mining has reached block {current['minedHeight']}; the {event} is due at {current['changeDue']}."
+    mined, due = current["minedHeight"], current["changeDue"]
+    if newest["state"] == "elected" and mined > due:
+        return f"Mining has reached block {mined}; the {event}, due at {due}, still needs a quorum's signatures."
+    return f"Mining has reached block {mined}; the {event} is due at {due}."
 
 
 def members_table(committee: Json) -> Table:

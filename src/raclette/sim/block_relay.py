@@ -268,7 +268,9 @@ class ReferenceRelay:
             block.earliest[peer] = arrival
         if self._impaired:
             fault_draw = self._draw_fault(time, code)
-            while fault_draw < self._loss_threshold:  # each loss delays the announcement by one `retry`
+            noisy_until = self._wiring.noise_until + arrival - time  # as a time of arrival
+            # Each loss delays the announcement by one `retry`.
+            while fault_draw < self._loss_threshold and arrival < noisy_until:
                 fault_draw = mix64((fault_draw + GOLDEN) & _MASK)  # the next draw of splitmix64
                 arrival += self._wiring.retry
                 self.lost += 1
@@ -465,11 +467,12 @@ class ReferenceRelay:
             return True
         fault_draw = self._draw_fault(start, code)
         receiver, sender = code >> NODE_BITS & NODE_MASK, code & NODE_MASK
-        if fault_draw < self._loss_threshold or self._is_cut(receiver, sender, start, arrival):
+        is_noisy = start < self._wiring.noise_until
+        if (is_noisy and fault_draw < self._loss_threshold) or self._is_cut(receiver, sender, start, arrival):
             self.lost += 1
             return False
         heappush(self._heap, (arrival - port_lead_ns, event))
-        if mix64(fault_draw ^ w.SALT_DUPLICATE) < self._duplicate_threshold:
+        if is_noisy and mix64(fault_draw ^ w.SALT_DUPLICATE) < self._duplicate_threshold:
             duplicate_lag_ns = 1 + (mix64(fault_draw ^ w.SALT_LATE) >> w.LATE_SHIFT)
             heappush(self._heap, (arrival - port_lead_ns + duplicate_lag_ns, event))
         return True

@@ -28,6 +28,7 @@ from raclette.primitives.units import SECOND
 from raclette.protocols import declaration_of
 from raclette.sim.committee_record import CommitteeRecorder, DayRecord, HolderRecord
 from raclette.sim.faults import Fault
+from raclette.sim.faults.spans import Span, cut_at, timeline_of
 from raclette.sim.host import Host
 from raclette.sim.network import FRAME_OVERHEAD_BYTES, Frame
 from raclette.sim.validator_changes import latest_terms
@@ -85,12 +86,23 @@ class FaultPeriod(NamedTuple):
     detail: str
 
 
+def fault_periods(faults: Sequence[Fault], run_end: int) -> list[FaultPeriod]:
+    """Return the faults as they happened in a run that ended at `run_end`."""
+    return [_period_of(span) for span in cut_at(timeline_of(faults), run_end)]
+
+
 def stretch_of(fault: Fault) -> FaultPeriod:
-    """Convert a fault to a `FaultPeriod`, named after its class: `CutLink` becomes "cut-link"."""
+    """Return a fault's planned period, for the record of a run that is still going."""
+    return _period_of(*timeline_of([fault]))
+
+
+def _period_of(span: Span) -> FaultPeriod:
+    """Name the period after the fault's class: `CutLink` becomes "cut-link"."""
+    fault = span.fault
     name = "".join("-" + c.lower() if c.isupper() else c for c in type(fault).__name__).lstrip("-")
     shown = [f.name for f in fields(fault) if f.name not in ("at", "lasting")]  # type: ignore[arg-type]
     detail = " ".join(f"{key}={getattr(fault, key)}" for key in shown)
-    return FaultPeriod(fault.at, fault.at + fault.lasting if fault.lasting else NEVER, name, detail)
+    return FaultPeriod(span.begin, NEVER if span.end is None else span.end, name, detail)
 
 
 class TermPeriod(NamedTuple):

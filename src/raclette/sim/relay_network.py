@@ -119,7 +119,8 @@ class RelayNetwork:
     `serial`: a node checks one block at a time (`processing` each); otherwise checking is a delay only.
     `stop_and_wait`: a block leaves a node only when the one before has arrived, and travels without `overhead`, as
     SimBlock has it; otherwise it leaves as soon as the last bit of the one before has left.
-    `loss_ppm`, `duplicate_ppm`: how many of a million messages are lost, and how many are duplicated.
+    `loss_ppm`, `duplicate_ppm`: how many of a million messages are lost, and how many are duplicated. This applies to
+    those that are sent before the time `noise_until`.
     `prune`: skip redundant announcements. It is ignored if messages can be lost, since a node may then need a later
     announcer as a second source.
     `eager_retry`: a node repeats a request even while the block is queued or under way; if `retry` is shorter than a
@@ -145,6 +146,7 @@ class RelayNetwork:
     ports: str = "both"
     relay: str = "announced"
     eager_retry: bool = False
+    noise_until: int = 1 << 62
 
     def __post_init__(self) -> None:
         """Raise ConfigError for an invalid field."""

@@ -274,12 +274,12 @@ def _run_series(
 
 def _check_fidelity(scenario: "Scenario") -> None:
     """Raise ConfigError if validators change, or if `fidelity` (the simulation's level of detail) is not "full"."""
-    if scenario.changes:
-        instead = "run it with `raclette sim`, or change a running network with `raclette validators`"
-        raise ConfigError(f"changes: a testbed cannot change validators; {instead}")
+    from raclette.lab.scenario.support import PROCESSES, refuse_unsupported
+
     if scenario.fidelity != "full":
         why = "has no nodes that could be processes" if scenario.fidelity == "instant" else "runs only consensus code"
         raise ConfigError(f'fidelity: "{scenario.fidelity}" {why}; a testbed needs fidelity "full"')
+    refuse_unsupported(scenario, PROCESSES)
 
 
 async def _open(config: "SimConfig", wanted: str, hosts: Path | None, progress: Progress) -> "Wires":

@@ -6,6 +6,7 @@
 | `scenes` | data model: nodes, messages, blocks and heads |
 | `withheld_blocks` | correct the heads of miners that withhold blocks |
 | `film_from_record` | scenes from a run record alone; groups the nodes of large networks |
+| `partitions` | the sides of the network over time |
 | `texts` | display texts for messages, faults and violated properties |
 | `narration` | narrate the run and pick its turning points |
 | `contents` | summarise the transactions of each block |

@@ -23,6 +23,7 @@ from itertools import groupby, pairwise
 from statistics import median_low
 from typing import Any, NamedTuple
 
+from raclette.explorer.film.partitions import sides_by_time
 from raclette.explorer.film.scenes import NO_ACTOR, UNKNOWN, Broken, ChainPosition, Scenes, SentMessage
 from raclette.explorer.film.texts import (
     BLOCK,
@@ -363,7 +364,7 @@ class Narrator:
     def troubles(self) -> Iterator[Step]:
         """Narrate crashes, partitions, disconnections and evidence."""
         caught: set[int] = set()
-        is_partitioned = False
+        is_partitioned, sides_after = False, sides_by_time(self._scenes.news)
         for (time, what), group in groupby(self._scenes.news, key=lambda entry: (entry.time, entry.what)):
             entries = list(group)
             if what == "partition":
@@ -375,8 +376,11 @@ class Narrator:
                 yield Step(time, f"The network is partitioned{how}: {first} on one side, {rest}.", Weight.TURN)
             elif what == "heal":
                 if is_partitioned:
-                    yield Step(time, "The partition heals.", Weight.TURN)
-                is_partitioned = False
+                    text = (
+                        "One partition ends, but another is in force." if sides_after[time] else "The partition heals."
+                    )
+                    yield Step(time, text, Weight.TURN)
+                is_partitioned = bool(sides_after[time])
             elif what == "evidence":
                 for entry in entries:
                     liar = entry.detail["against"]

@@ -21,6 +21,7 @@ import orjson
 
 from raclette.explorer.film.contents import Contents
 from raclette.explorer.film.narration import Step, Weight
+from raclette.explorer.film.partitions import sides_by_time
 from raclette.explorer.film.scenes import Broken, ChainPosition, Scenes, SentMessage
 from raclette.explorer.film.texts import BLOCK, PAYMENT, PROOF, ROLES, kind_of, moment
 from raclette.explorer.rendering import make_environment, text_of
@@ -115,7 +116,7 @@ def _script_data(film: Film) -> dict[str, Any]:
         # The deliveries that are not shown: those too many to record, and those dropped above.
         "missed": scenes.missed + _count_deliveries(scenes.said) - _count_deliveries(messages),
         "states": _outages(scenes),
-        "sides": _partitions(scenes),
+        "sides": [[time // MICROSECOND, sides] for time, sides in sides_by_time(scenes.news).items()],
         "steps": _encode_steps(film.steps),
         # The step at which the page opens. `attack` scores how well a step shows an attack; the first best one wins.
         "opening": max(range(len(film.steps)), key=lambda number: film.steps[number].attack),
@@ -210,21 +211,6 @@ def _outages(scenes: Scenes) -> list[list[Any]]:
     for (node, state), start in since.items():  # these last until the run ends
         states.append([start // MICROSECOND, scenes.end // MICROSECOND, node, state])
     return states
-
-
-def _partitions(scenes: Scenes) -> list[list[Any]]:
-    """Return partitions as [start, groups of connected nodes]; no groups means fully connected."""
-    sides: dict[int, list[list[int]]] = {}
-    for entry in scenes.news:
-        time = entry.time // MICROSECOND
-        if entry.what == "partition":
-            side = list(entry.detail["with"])  # each node logs the members of its own side, so sides repeat
-            known_sides = sides.setdefault(time, [])
-            if side not in known_sides:
-                known_sides.append(side)
-        elif entry.what == "heal":
-            sides[time] = []
-    return [[time, groups] for time, groups in sides.items()]
 
 
 # Fallback without JavaScript

@@ -37,6 +37,6 @@ def say_time(milliseconds: float) -> str:
 
 def digits(value: float) -> str:
     """Format integers and large numbers with thousands separators, others with three digits."""
-    if not value % 1 or abs(value) >= 1_000:
+    if not value % 1 or abs(value) >= 999.5:  # three digits would round to an exponent
         return f"{value:,.0f}"
     return f"{value:.3g}"

@@ -121,9 +121,15 @@ def describe_faults(analyses: Sequence[RunAnalysis], *, mined: bool) -> Iterator
         yield prefix_seed(_summarise_faults(worst, mined=mined), worst, analyses)
         return
     for (_, start, end), group in simultaneous.items():
-        clause = what_happened(group[0].what, [parse_details(each.detail) for each in group])
+        details = [parse_details(each.detail) for each in group]
+        if group[0].has_ended:
+            period = f"for {say_time((end - start) / MILLISECOND)}"
+            if wiped := {each["node"] for each in details if each.get("wipe")}:
+                period += f" ({format_nodes(wiped)} returned with an empty disk)"
+        else:
+            period = f"from {say_time(start / MILLISECOND) if start else 'the start'} to the end of the run"
         effect = "" if mined else _describe_effect(group[0], worst)
-        yield prefix_seed(f"{clause} for {say_time((end - start) / MILLISECOND)}{effect}.", worst, analyses)
+        yield prefix_seed(f"{what_happened(group[0].what, details)} {period}{effect}.", worst, analyses)
 
 
 def _summarise_faults(analysis: RunAnalysis, *, mined: bool) -> str:

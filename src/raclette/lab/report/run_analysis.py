@@ -25,6 +25,7 @@ class FaultEffect(NamedTuple):
     went_on: bool = True  # whether that standstill ended before the fault did
     wait: int = 0  # the median latency of the transactions sent during the fault
     executed: int = 0  # the number of transactions executed during the fault
+    has_ended: bool = True  # if not, `end` is the end of the run
 
 
 class RunAnalysis(NamedTuple):
@@ -71,18 +72,17 @@ def analyse_run(record: RunRecord) -> RunAnalysis:
     # An unfinished transaction counts with the time that it had waited, so that medians are lower bounds.
     # NEVER is the time of something that did not happen.
     waits = [(sent, (record.end if done == NEVER else done) - sent) for sent, done in record.orders if sent != NEVER]
-    faults = [
-        fault._replace(end=record.end if fault.end == NEVER else min(fault.end, record.end))
-        for fault in record.faults
-        if fault.start <= record.end
-    ]
+    faults = [fault._replace(end=record.end) if fault.end == NEVER else fault for fault in record.faults]
     outside_faults = [wait for sent, wait in waits if not any(fault.start <= sent < fault.end for fault in faults)]
     # Each change of a node's head records how many blocks it `removed` from that node's chain.
     changes = [change for change in record.heads if record.honest[change.node]]
     deepest = max((change.removed for change in changes), default=0)
     decided, latencies = measures.decided_blocks(record), measures.latencies(record)
     return RunAnalysis(
-        troubles=tuple(_effect_of(fault, standstills, waits, record.orders) for fault in faults),
+        troubles=tuple(
+            _effect_of(fault, standstills, waits, record.orders)._replace(has_ended=recorded.end != NEVER)
+            for fault, recorded in zip(faults, record.faults, strict=True)
+        ),
         usual=median_low(outside_faults) if outside_faults else 0,
         pace=_median_standstill(standstills, faults),
         still=measures.longest_pause(record.orders, record.end),

@@ -1,7 +1,7 @@
 """Scenarios at engine fidelity: up to thousands of consensus engines without clients or ledgers.
 
 A scenario's *fidelity* is how much of each node is simulated. Here it is only the *engine*, the protocol's state
-machine. This module rejects the settings that would need more, and translates the others for one of two simulators:
+machine. This module translates the keys that `support.py` admits for one of two simulators:
 
 - Proof of work (the protocol `seals` its blocks): `_run_relay` spreads mined blocks over a graph, with `sim.relay`.
 - Voting: `_run_votes` exchanges the protocol's messages, with `sim.engines`.
@@ -22,8 +22,9 @@ from raclette.chain.header import Header
 from raclette.lab.scenario.instant import PARAMETERS as RACE_PARAMETERS
 from raclette.lab.scenario.instant import PROTOCOL as NAKAMOTO
 from raclette.lab.scenario.instant import check_difficulty_parameters
+from raclette.lab.scenario.model import Scenario
 from raclette.lab.scenario.resolve import Resolved
-from raclette.lab.scenario.section import ScenarioError, Section
+from raclette.lab.scenario.section import ScenarioError
 from raclette.lab.scenario.translate import arrival_span_ns, to_config
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
@@ -34,13 +35,14 @@ from raclette.protocols.nakamoto.parameters import Parameters
 from raclette.sim.config import SimConfig
 from raclette.sim.engines import EnginesReport, EnginesRun
 from raclette.sim.engines.run import NODES_MAX as VOTERS_MAX
-from raclette.sim.faults import CutLink, Impair, Partition
+from raclette.sim.faults.spans import Blocked, timeline_of
 from raclette.sim.graph_of_run import graph_of
 from raclette.sim.hash_rates import Rate, split_power
 from raclette.sim.liveness import Heights, LivenessJudge
 from raclette.sim.miners import blocks_max, make_miners
 from raclette.sim.models import Lan, Regions, make_model
-from raclette.sim.record import NEVER, UNKNOWN, BlockRecord, Finality, HeadChange, RunRecord, stretch_of
+from raclette.sim.network import Impairment
+from raclette.sim.record import NEVER, UNKNOWN, BlockRecord, Finality, HeadChange, RunRecord, fault_periods
 from raclette.sim.relay import Relayed
 from raclette.sim.relay_network import Cut, RelayNetwork, regional, uniform
 from raclette.sim.simulate import SimReport
@@ -74,14 +76,9 @@ def check_engine_scenario(resolved: Resolved) -> None:
             'a run with fidelity = "engine" cannot simulate liars (Byzantine nodes); set fidelity = "full", or remove '
             "[[liars]]",
         )
-    for key in ("stake", "machine", "ledger"):
-        if key in scenario.model_fields_set:  # the keys that the scenario sets explicitly
-            raise ScenarioError(key, 'does not apply with fidelity = "engine"; remove it, or set fidelity = "full"')
-    _check_keys(scenario.stop, "stop", ("blocks", "warm_up") if uses_mining else ("blocks", "limit", "warm_up"))
     if not scenario.stop.blocks and scenario.warm_up.blocks >= BLOCKS_DEFAULT:
         message = f"{scenario.warm_up.blocks} blocks; it must be less than the run's {BLOCKS_DEFAULT} (stop.blocks)"
         raise ScenarioError("stop.warm_up", message)
-    _check_keys(scenario.workload, "workload", ("block_bytes",) if uses_mining else ("count", "rate"))
     for index, name in enumerate(scenario.checkers):
         if name not in CHECKERS:
             raise ScenarioError(
@@ -90,15 +87,6 @@ def check_engine_scenario(resolved: Resolved) -> None:
             )
     if uses_mining:
         _check_miners(resolved)
-    elif "idle_interval_ms" in scenario.protocol.parameters:
-        message = 'does not apply with fidelity = "engine", which makes no idle blocks; remove it, or use "full"'
-        raise ScenarioError("protocol.idle_interval_ms", message)
-    if uses_mining and scenario.observers:
-        raise ScenarioError(
-            "observers",
-            'with proof of work, a run with fidelity = "engine" cannot simulate observers (nodes that do not mine); '
-            "set observers = 0",
-        )
     if not uses_mining and scenario.nodes > VOTERS_MAX:
         raise ScenarioError("nodes", f"{scenario.nodes}; a voting protocol supports 1 to {VOTERS_MAX} nodes")
     if not uses_mining and scenario.topology.kind not in ("full", "fanout", "regular"):
@@ -133,20 +121,12 @@ def default_difficulty_rule(parameters: Mapping[str, Any]) -> str:
     return ADAPTIVE_RULE if _ADAPTIVE_KEYS & parameters.keys() else "fixed"
 
 
-def _check_keys(section: Section, path: str, accepted: Sequence[str]) -> None:
-    """Raise ScenarioError for a key that is set but would be ignored."""
-    for key in type(section).model_fields:
-        if key in section.model_fields_set and key not in accepted:
-            raise ScenarioError(
-                f"{path}.{key}", f'does not apply with fidelity = "engine"; accepted are {", ".join(accepted)}'
-            )
-
-
 def run_engines(resolved: Resolved) -> tuple[SimReport, RunRecord]:
     """Run the scenario at engine fidelity. Raises ScenarioError."""
     config = to_config(resolved)
     run = _run_relay if find_protocol(config.protocol).seals else _run_votes
     report, record = run(resolved, config)
+    record.faults = fault_periods(config.faults, record.end)
     record.warm_up = resolved.scenario.warm_up.end(record)  # the time at which the warm-up ends
     return report, record
 
@@ -176,7 +156,6 @@ def _new_record(config: SimConfig, power: Sequence[int], *, by_node: bool) -> Ru
         regions=[model.region(node) for node in range(config.nodes)],
         honest=[True] * config.nodes,
         power=list(power),
-        faults=[stretch_of(fault) for fault in config.faults],
     )
 
 
@@ -208,6 +187,7 @@ def _make_report(config: SimConfig, record: RunRecord, violations: list[dict[str
         events_per_virtual_s=events * SECOND // max(1, record.end),
         p50_ms=None,
         p99_ms=None,
+        beyond=config.beyond,
         **fields,
     )
 
@@ -226,7 +206,7 @@ def _make_relay_network(resolved: Resolved, config: SimConfig) -> RelayNetwork:
     # announced, then requested. Two more of its traits follow: a node sends a block only when its previous one has
     # arrived (`stop_and_wait`), and requests a block again while it is under way (`eager_retry`).
     is_simblock = network.ports == "sender" and network.relay == "announced"
-    options = _fault_options(resolved, graph)
+    options = _fault_options(resolved, config, graph)
     options |= {"ports": network.ports, "relay": network.relay, "eager_retry": is_simblock}
     if isinstance(model, Regions) and not model.table.fixed:  # latencies are drawn at random
         return regional(graph, model, block_bytes, config.seed, stop_and_wait=is_simblock, **options)
@@ -240,27 +220,25 @@ def _make_relay_network(resolved: Resolved, config: SimConfig) -> RelayNetwork:
     )
 
 
-def _fault_options(resolved: Resolved, graph: Graph) -> dict[str, Any]:
+def _fault_options(resolved: Resolved, config: SimConfig, graph: Graph) -> dict[str, Any]:
     """Translate the faults into options of the relay network."""
     cuts: list[Cut] = []
     options: dict[str, Any] = {}
-    for plan in resolved.faults:
-        fault, end = plan.fault, plan.at + plan.lasting
-        if isinstance(fault, CutLink | Partition) and not getattr(fault, "one_way", False):
-            pairs = fault.pairs() if isinstance(fault, Partition) else [(fault.a, fault.b), (fault.b, fault.a)]
-            # `pairs` has both directions, but one `Cut` covers both. Only neighbours have a link to cut.
-            cuts += [Cut(a, b, plan.at, end) for a, b in pairs if a < b and b in graph[a]]
-        elif isinstance(fault, Impair) and not (fault.at or fault.involved or fault.reorder_ppm) and not options:
-            # Only one impairment is supported: from time 0, on all links (no nodes named), and without reordering.
-            # Its rates, in parts per million, apply to the whole run: `end` is not used.
-            options = {"loss_ppm": fault.loss_ppm, "duplicate_ppm": fault.duplicate_ppm}
-        else:
-            raise ScenarioError(
-                plan.path,
-                f'a run with fidelity = "engine" cannot simulate this {plan.kind} fault; it supports two-way partition '
-                'and cut-link faults, and one impair fault that starts at "0s" and only loses or duplicates messages, '
-                "on all links",
-            )
+    for plan, span in zip(resolved.faults, timeline_of(config.faults), strict=True):
+        assert span.end is not None  # a scenario must give these kinds a duration
+        match span.effect:
+            case Blocked(pairs) if {(b, a) for a, b in pairs} == set(pairs):
+                # One `Cut` covers both directions. Only neighbours have a link to cut.
+                cuts += [Cut(a, b, span.begin, span.end) for a, b in pairs if a < b and b in graph[a]]
+            case Impairment(rates, nodes, link) if not (span.begin or nodes or link or rates.reorder_ppm or options):
+                options = {"loss_ppm": rates.loss_ppm, "duplicate_ppm": rates.duplicate_ppm, "noise_until": span.end}
+            case _:
+                raise ScenarioError(
+                    plan.path,
+                    f'a run with fidelity = "engine" cannot simulate this {plan.kind} fault; it supports two-way '
+                    'partition and cut-link faults, and one impair fault that starts at "0s" and only loses or '
+                    "duplicates messages, on all links",
+                )
     return {"cuts": tuple(cuts), **options}
 
 
@@ -397,11 +375,16 @@ def _cumulative_work(relay: Relayed) -> list[int]:
 # Votes
 
 
+def batches_of(scenario: Scenario) -> tuple[int, int]:
+    """Return the number and the size of the equal batches in which voting engines get their transactions."""
+    blocks = scenario.stop.blocks or BLOCKS_DEFAULT
+    return blocks, max(1, scenario.workload.count // blocks)
+
+
 def _make_voters(resolved: Resolved, config: SimConfig) -> EnginesRun:
     """Set up voting engines. The workload arrives in `blocks` batches of `batch_size` transactions, `pace` ns apart."""
     workload = resolved.scenario.workload
-    blocks = config.blocks or BLOCKS_DEFAULT
-    batch_size = max(1, workload.count // blocks)
+    blocks, batch_size = batches_of(resolved.scenario)
     try:
         return EnginesRun(
             protocol=config.protocol,
@@ -434,6 +417,8 @@ def _run_votes(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRec
     run = _make_voters(resolved, config)
     result = run.run()
     record = _votes_record(result, config, resolved.votes.amounts)
+    if not result.complete:
+        _add_undecided_block(record, run)
     violations = _vote_violations(run, result)
     last = result.decisions[-1] if result.decisions else None
     report = _make_report(
@@ -451,6 +436,15 @@ def _run_votes(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRec
         excused=run.roster.excused_by_reason(),
     )
     return report, record
+
+
+def _add_undecided_block(record: RunRecord, run: EnginesRun) -> None:
+    """Record the first proposal above the decided chain, so that the metrics count the wait for it."""
+    registry, height = run.world.registry, len(record.blocks)
+    if block := next((block for block in registry.blocks.values() if block.header.number == height), None):
+        name, born = "0x" + block.hash.hex(), registry.created_at[block.hash]
+        record.blocks.append(BlockRecord(name, height - 1, height, UNKNOWN, born, bytes=0, transactions=0, work=1))
+        record.reached.append([NEVER] * record.nodes)
 
 
 def _vote_violations(run: EnginesRun, result: EnginesReport) -> list[dict[str, Any]]:

@@ -10,9 +10,12 @@ column names to the seed and results of one run, and in a sweep also to the vari
 from collections.abc import Iterable, Iterator, Sequence
 
 from raclette.lab.report.liar_texts import say_empty_shares
+from raclette.lab.scenario.engine import batches_of
 from raclette.lab.scenario.model import Scenario
 from raclette.lab.scenario.resolve import is_code_found, resolve_finished
 from raclette.lab.scenario.summary import Row
+from raclette.lab.scenario.support import PROCESSES, VOTERS, ignored_keys, simulator_of
+from raclette.primitives.units import MILLISECOND
 from raclette.protocols import declaration_of
 from raclette.sim.bad_clients.run_schedule import attacks_of
 
@@ -59,7 +62,12 @@ def gather(runs: Sequence[tuple[Row, Iterable[str]]], keys: Sequence[str] = ()) 
 def _swept_run_notes(scenario: Scenario, row: Row) -> Iterator[str]:
     """Yield one run's warnings about liars and faults, then its ordinary notes."""
     if row.get("beyond"):  # True if the run was beyond the protocol's claimed fault tolerance
-        yield f"The liars exceeded what {scenario.protocol.name} tolerates, so a violation is no fault of the protocol."
+        who = "The liars" if scenario.liars else "The wiped validators"
+        yield f"{who} exceeded what {scenario.protocol.name} tolerates, so a violation is no fault of the protocol."
+    if row.get("violated") and not row.get("as_expected"):
+        yield f"The check {row['violated'].partition(':')[0]} failed."
+    if mistake := row.get("unreachable_goal"):
+        yield f"The scenario has a mistake: {mistake}."
     # A scenario can select liars or faulty nodes by a share of the voting power, but "10%" may be too little for any
     # node. To detect that, recompute the selection from the run's seed; this simulates nothing.
     selections = resolve_finished(scenario, [row["seed"]])
@@ -69,6 +77,12 @@ def _swept_run_notes(scenario: Scenario, row: Row) -> Iterator[str]:
 
 def _run_notes(scenario: Scenario, row: Row) -> Iterator[str]:
     """Yield the notes on one run that both single scenarios and sweeps report."""
+    host = PROCESSES if row.get("fidelity") == "processes" else simulator_of(scenario)
+    yield from ignored_keys(scenario, host)
+    yield from _faults_after_the_end(scenario, row)
+    batches, size = batches_of(scenario)
+    if host is VOTERS and "count" in scenario.workload.model_fields_set and batches * size != scenario.workload.count:
+        yield f"workload.count became {batches * size:,}: voting engines get {batches:,} equal batches (stop.blocks)."
     # `mischief` is the requested number of attacks by malicious clients, and the ledger must supply their kinds.
     # `attacks_of` imports the ledger, so `is_code_found` first checks that a user's own module is still there.
     if scenario.workload.mischief and is_code_found(scenario) and not attacks_of(scenario.ledger):
@@ -87,6 +101,18 @@ def _run_notes(scenario: Scenario, row: Row) -> Iterator[str]:
             f"The load was too short for a steady throughput: under {LOAD_LATENCIES_MIN} median latencies. Throughput "
             "shows a limit only if a larger workload.count does not raise it."
         )
+
+
+def _faults_after_the_end(scenario: Scenario, row: Row) -> Iterator[str]:
+    """Name each entry of `[[faults]]` that was planned, wholly or in part, for a time that the run did not reach."""
+    if (end_ms := row.get("virtual_ms")) is None:  # the run was aborted
+        return
+    for resolved in resolve_finished(scenario, [row["seed"]]):
+        begun = {plan.path for plan in resolved.faults if plan.at // MILLISECOND <= end_ms}
+        for plan in resolved.faults:
+            if plan.at // MILLISECOND > end_ms:
+                what = "happened only in part" if plan.path in begun else "had no effect"
+                yield f"{plan.path} ({plan.kind}) {what}: the run ended before its time. Lengthen the run."
 
 
 def _is_load_short(scenario: Scenario, row: Row) -> bool:

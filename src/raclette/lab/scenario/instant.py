@@ -6,7 +6,7 @@ the honest miners that hears the pool first in a tie, and the rest. There is no 
 the attack causes stale blocks. The protocol is `nakamoto` or a *mining rule*: a variant of its fork choice, rewards or
 difficulty. The attacker's share and gamma are in parts per million.
 
-`check_instant` rejects settings that a race would ignore. `run_instant` mines the blocks, applies `CHECKERS`, and
+`check_instant` rejects parameters that a race would ignore. `run_instant` mines the blocks, applies `CHECKERS`, and
 returns the same kind of report as a run of whole nodes, with the network's fields empty. There, node 0 (`ATTACKER`) is
 the pool, and each honest group that has hash power is one more node. `record.blocks[0]` is genesis.
 """
@@ -46,19 +46,6 @@ from raclette.sim.revenue import DIGITS
 from raclette.sim.simulate import SimReport
 
 PROTOCOL = "nakamoto"
-# The top-level scenario keys that apply at instant fidelity, besides "attacker".
-ACCEPTED_KEYS = (
-    "title",
-    "about",
-    "fidelity",
-    "seeds",
-    "checkers",
-    "metrics",
-    "beyond",
-    "expect",
-    "variables",
-    "protocol",
-)
 # If the attacker is expected to find at least this many blocks, a run without a stale block fails `_attack_happened`.
 ATTACKER_BLOCKS_MIN = 50
 # The protocol parameters that a scenario may set. The others concern transactions, money or latency.
@@ -103,16 +90,6 @@ def check_instant(scenario: Scenario) -> None:
             f'{scenario.protocol.name!r} cannot run with fidelity = "instant"; use {PROTOCOL!r} or a mining rule '
             "(raclette docs write-a-mining-rule)",
         )
-    for name, field in Scenario.model_fields.items():
-        # `model_fields_set` has the keys that were given, not defaulted; `alias` is a key's spelling in the file.
-        if name in scenario.model_fields_set and name not in (*ACCEPTED_KEYS, "attacker"):
-            key = field.alias or name
-            hint = "; the number of blocks is attacker.blocks" if key == "stop" else ""
-            raise ScenarioError(
-                key,
-                'does not apply with fidelity = "instant", where miners race without a network; accepted are '
-                f"{', '.join(ACCEPTED_KEYS)} and attacker{hint}",
-            )
     # A mining rule's own parameters are all accepted, but of those of `nakamoto` only `PARAMETERS`.
     accepted = [*(key for key in protocol.parameters.names() if key not in Parameters.model_fields), *PARAMETERS]
     for key in scenario.protocol.parameters:

@@ -33,11 +33,13 @@ from raclette.lab.scenario.model import Scenario
 from raclette.lab.scenario.policy_files import with_policies
 from raclette.lab.scenario.resolve import refuse_excess_liars, resolve
 from raclette.lab.scenario.section import KEYED, ScenarioError, join_path
+from raclette.lab.scenario.support import refuse_unsupported, simulator_of
 from raclette.lab.scenario.text import FILE_BYTES_MAX, find_lines, line_of, parse, substitute_variables, with_values
 from raclette.lab.scenario.translate import check_run
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are, did_you_mean
 from raclette.primitives.text import TextError
+from raclette.protocols import unknown_protocol
 from raclette.protocols.parameters import accepts
 from raclette.sim.topology_files import read_edges
 from raclette.store.files import visible
@@ -166,6 +168,8 @@ def check(scenario: Scenario, folder: Path = Path()) -> None:
 
     `resolve` makes a seed's random choices, such as liars and faults. Only the first seed is checked in full.
     """
+    if not unknown_protocol(scenario.protocol.name):  # the host depends on the protocol, which is reported below
+        refuse_unsupported(scenario, simulator_of(scenario))
     if scenario.fidelity == "instant":
         check_instant(scenario)
         refuse_excess_liars(resolve(scenario, scenario.seeds[0]))

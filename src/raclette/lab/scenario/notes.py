@@ -9,9 +9,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from raclette.lab.scenario.engine import default_difficulty_rule
-from raclette.lab.scenario.model import Network, Scenario
+from raclette.lab.scenario.model import Scenario
 from raclette.lab.scenario.nodes import power_notes
 from raclette.lab.scenario.stake import stake_notes
+from raclette.lab.scenario.support import has_random_delays
 from raclette.lab.scenario.values import show_duration
 from raclette.protocols import declaration_of, find_protocol
 
@@ -32,18 +33,10 @@ def network_notes(scenario: Scenario) -> list[str]:
     relays_blocks = scenario.fidelity == "engine" and declaration_of(scenario.protocol.name).seals
     matters = {
         "ports": network.model != "constant" or network.bandwidth > 0,  # 0 is unlimited
-        "delays": _has_random_delays(network) and not relays_blocks,
+        "delays": has_random_delays(network) and not relays_blocks,
         "relay": relays_blocks,
     }
     return [note for key, note in _NETWORK_NOTES.items() if matters[key] and key not in network.model_fields_set]
-
-
-def _has_random_delays(network: Network) -> bool:
-    if network.model == "constant":
-        return network.jitter > 0
-    if network.model == "regions":
-        return network.spread == "pareto"
-    return network.model != "lan"
 
 
 def default_notes(scenario: Scenario) -> list[str]:

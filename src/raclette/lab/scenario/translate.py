@@ -195,10 +195,6 @@ def check_run(resolved: Resolved, folder: Path = Path()) -> None:
     # The kernel is the simulator's event loop. The fast one can run only engines.
     if "kernel" in scenario.model_fields_set and scenario.kernel == "fast":
         raise ScenarioError("kernel", '"fast" works only with fidelity = "engine"; use "auto" or "reference"')
-    if "block_bytes" in scenario.workload.model_fields_set:
-        raise ScenarioError(
-            "workload.block_bytes", 'does not apply with fidelity = "full"; remove it, or set fidelity = "engine"'
-        )
     config.validate()
     # The peer graph and the network model are built only for the errors that they may raise.
     graph_of(config)

@@ -1,21 +1,25 @@
 """Timed injection of a scenario's faults into real processes and their network.
 
-The faults are the simulator's. Each begins `at` a time and has the duration `lasting`, both in ns; a crash or network
-fault with duration 0 is permanent. The *wires* are the network between the processes. Only wires that *emulate* can
-delay or drop packets, on the commands of `emulator.Emulator.command`.
+The faults are the simulator's, and `sim.faults.spans` says when they are in force and what they do. The *wires* are the
+network between the processes. Only wires that *emulate* can delay or drop packets, on the commands of
+`emulator.Emulator.command`.
 """
 
 import asyncio
+from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 from raclette.deploy.links import Wires
 from raclette.deploy.local_network import LocalNode
 from raclette.primitives.units import SECOND
-from raclette.sim.faults import Churn, Crash, CutLink, Fault, Impair, Partition, Pause, SlowLink, Standstill
+from raclette.sim.faults import Churn, Crash, CutLink, Fault, Impair, Partition, SlowLink, Standstill
+from raclette.sim.faults.spans import Blocked, Delayed, Down, Paused, Span, timeline_of
+from raclette.sim.network import Impairment
 
-Action = Callable[[], Awaitable[None]]
+Action = Callable[[], Awaitable[object]]
 
 
 @dataclass(frozen=True)
@@ -54,12 +58,15 @@ class FaultPlan:
 
     def __init__(self, faults: Sequence[Fault], nodes: Sequence[LocalNode], wires: Wires) -> None:
         self.acts: list[tuple[float, Action]] = []
-        injected, self.skipped = split_faults(faults, emulates=wires.emulates)
+        self.injected, self.skipped = split_faults(faults, emulates=wires.emulates)
         self.crashes = 0
         self._nodes = nodes
         self._wires = wires
-        for fault in injected:
-            self._add(fault)
+        # By node: how many faults hold it down, or paused. It goes on only when the last of them has ended.
+        self._downs: Counter[int] = Counter()
+        self._pauses: Counter[int] = Counter()
+        for span in timeline_of(self.injected):
+            self._add(span)
         self.acts.sort(key=lambda act: act[0])
 
     async def run(self) -> None:
@@ -69,67 +76,55 @@ class FaultPlan:
             await asyncio.sleep(max(0.0, start + at - asyncio.get_running_loop().time()))
             await act()
 
-    def _schedule(self, time_ns: int, act: Action) -> None:
-        self.acts.append((time_ns / SECOND, act))
-
-    def _add(self, fault: Fault) -> None:
-        end = fault.at + fault.lasting
-        match fault:
-            case Crash():
-                self._schedule_crash(fault.node, fault.at, end if fault.lasting else None, wipe=fault.wipe)
-            case Churn():
-                self._schedule_churn(fault)
-            case Pause() | Standstill():
-                self._schedule(fault.at, lambda: self._suspend(fault.node))
-                self._schedule(end, lambda: self._resume(fault.node))
-            case Partition():
-                self._schedule_network_fault(fault, {"do": "shut", "pairs": fault.pairs()})
-            case CutLink():
-                self._schedule_network_fault(fault, {"do": "shut", "pairs": [(fault.a, fault.b), (fault.b, fault.a)]})
-            case SlowLink():
-                self._schedule_network_fault(fault, {"do": "slow", "a": fault.a, "b": fault.b, "extra": fault.extra})
-            case Impair():
-                rates = {"loss_ppm": fault.loss_ppm, "duplicate_ppm": fault.duplicate_ppm}
-                rates |= {"reorder_ppm": fault.reorder_ppm, "late_ns": fault.late_ns}
-                self._schedule_network_fault(fault, {"do": "impair", **rates, "nodes": fault.nodes, "link": fault.link})
+    def _add(self, span: Span) -> None:
+        match span.effect:
+            case Down(node, wipe):
+                self._schedule(span, partial(self._kill, node), partial(self._restart, node, wipe=wipe))
+            case Paused(node):
+                self._schedule(span, partial(self._suspend, node), partial(self._resume, node))
+            case Blocked(pairs):
+                self._schedule_command(span, {"do": "shut", "pairs": list(pairs)})
+            case Delayed(sender, receiver, extra_ns):
+                self._schedule_command(span, {"do": "slow", "a": sender, "b": receiver, "extra": extra_ns})
+            case Impairment(faults, nodes, link):
+                rates = {"loss_ppm": faults.loss_ppm, "duplicate_ppm": faults.duplicate_ppm}
+                rates |= {"reorder_ppm": faults.reorder_ppm, "late_ns": faults.reorder_ns}
+                self._schedule_command(span, {"do": "impair", **rates, "nodes": sorted(nodes), "link": link})
+            case None if isinstance(churn := span.fault, Churn):
+                for turn in range(churn.turns):
+                    node, begin, end = churn.turn(turn, len(self._nodes))
+                    self._add(Span(begin, end, Crash(begin, node)))
             case _:
-                raise NotImplementedError(f"the fault {fault.kind} declares on_processes, but has no action")
+                raise NotImplementedError(f"the fault {span.fault.kind} declares on_processes, but has no action")
 
-    def _schedule_network_fault(self, fault: Fault, command: dict[str, Any]) -> None:
-        """Schedule a command to the emulator for the fault's start, and its reversal for the fault's end."""
-        self._schedule(fault.at, lambda: self._command(command))
-        if fault.lasting:
-            self._schedule(fault.at + fault.lasting, lambda: self._command(command | {"undo": True}))
+    def _schedule(self, span: Span, begin: Action, end: Action) -> None:
+        self.acts.append((span.begin / SECOND, begin))
+        if span.end is not None:
+            self.acts.append((span.end / SECOND, end))
 
-    async def _command(self, command: dict[str, Any]) -> None:
-        await self._wires.command(command)
-
-    def _schedule_crash(self, node: int, at: int, restart_at: int | None, *, wipe: bool = False) -> None:
-        """Schedule a kill, and a restart unless `restart_at` is None. With `wipe` the node loses its database."""
-        self._schedule(at, lambda: self._kill(node))
-        if restart_at is not None:
-            self._schedule(restart_at, lambda: self._restart(node, wipe=wipe))
-
-    def _schedule_churn(self, fault: Churn) -> None:
-        """Crash and restart one node after another until the fault ends, as the simulator does."""
-        nodes = fault.nodes or tuple(range(len(self._nodes)))
-        at, turn, until = fault.at, 0, fault.at + fault.lasting
-        while at < until:
-            restart_at = min(until, at + max(1, fault.away_ns))
-            self._schedule_crash(nodes[turn % len(nodes)], at, restart_at)
-            at, turn = restart_at, turn + 1
+    def _schedule_command(self, span: Span, command: dict[str, Any]) -> None:
+        send = self._wires.command
+        self._schedule(span, partial(send, command), partial(send, command | {"undo": True}))
 
     async def _kill(self, node: int) -> None:
-        self.crashes += 1
-        await self._nodes[node].kill()
+        self._downs[node] += 1
+        if self._downs[node] == 1:
+            self.crashes += 1
+            await self._nodes[node].kill()
 
     async def _restart(self, node: int, *, wipe: bool) -> None:
+        self._downs[node] -= 1
         if wipe:
             await self._nodes[node].wipe()
-        await self._nodes[node].spawn()
+        if not self._downs[node]:
+            await self._nodes[node].spawn()
 
     async def _suspend(self, node: int) -> None:
-        await self._nodes[node].suspend()
+        self._pauses[node] += 1
+        if not self._downs[node]:
+            await self._nodes[node].suspend()
 
     async def _resume(self, node: int) -> None:
-        await self._nodes[node].resume()
+        self._pauses[node] -= 1
+        if not (self._pauses[node] or self._downs[node]):
+            await self._nodes[node].resume()

@@ -38,7 +38,7 @@ from raclette.sim.config import (
 from raclette.sim.faults import quiet_from
 from raclette.sim.liveness import Heights, LivenessJudge, advise_longer_run
 from raclette.sim.models import make_model
-from raclette.sim.record import RunRecord, stretch_of
+from raclette.sim.record import RunRecord, fault_periods
 from raclette.sim.simulate import conditions_of
 from raclette.sim.world import node_ids
 from raclette.wallet.client import RpcError, Unreachable
@@ -127,8 +127,6 @@ class _Runner:
             regions=[model.region(node) for node in range(config.nodes)],
             honest=[True] * config.nodes,
             power=[1] * config.nodes,
-            # `applied` drops what real processes cannot reproduce; `stretch_of` gives a fault's name and period.
-            faults=[stretch_of(fault) for fault in applied(config, emulates=wires.emulates).faults],
             conditions=conditions_of(applied(config, emulates=wires.emulates), network.genesis),
         )
         if not wires.emulates:
@@ -173,6 +171,7 @@ class _Runner:
         await count_frames(self._network.nodes, self._record)  # fills the record's `sent` and `sent_bytes`
         self._record.orders = self._clients.transaction_times()  # an "order" is a client's transaction
         self._observer.finish()  # marks the record's main chain and final blocks
+        self._record.faults = fault_periods(self._faults.injected, self._record.end)
         return RunResult(await self._report(verdicts), self._record)
 
     async def _wait_until_settled(self, config: SimConfig, faults: asyncio.Task[None]) -> str:

@@ -51,12 +51,11 @@ NEXT_NUMBER, LAST_ARRIVAL, RATE, BURST = range(4)
 # Indices of `LinkArrays.figures`:
 # - LAW: one of the delay laws. BASE_DELAY is its constant part, and JITTER the range of the jitter under CONSTANT.
 # - HAS_TAIL: whether quantile 0, the distribution's tail, is computed by the model instead of read from the table.
-# - LATE_LIMIT: the longest extra delay of a reordered or duplicated frame.
 # - QUANTILE_SHIFT: the right shift that turns a draw into the index of a quantile.
 # - DELAY_PERIOD: how long a link keeps one draw of its delay (0: for one frame).
-LAW, BASE_DELAY, JITTER, HAS_TAIL, LATE_LIMIT, QUANTILE_SHIFT, DELAY_PERIOD = range(7)
+LAW, BASE_DELAY, JITTER, HAS_TAIL, QUANTILE_SHIFT, DELAY_PERIOD = range(6)
 # Columns of `LinkArrays.noise`, in the order of `fault_plan.LinkNoise`. `LinkArrays.spans` has the first two.
-BEGIN, END, LOSS_PPM, DUPLICATE_PPM, REORDER_PPM = range(5)
+BEGIN, END, LOSS_PPM, DUPLICATE_PPM, REORDER_PPM, LATE = range(6)
 # Columns of `LinkArrays.down`.
 DOWN_NODE, DOWN_BEGIN, DOWN_END = range(3)
 # Rows of `LinkArrays.fates`, in the order of `links.Fate`.
@@ -79,7 +78,7 @@ def _chance(key: Number, counter: Number, ppm: Number) -> bool:
 
 
 def _noise_at(noise: IntArray, time: Number) -> Number:
-    """Return the index of the last period in `noise` that contains `time`, or -1."""
+    """Return the index of the period in `noise` that contains `time`, or -1."""
     for index in range(len(noise) - 1, -1, -1):
         if noise[index, BEGIN] <= time < noise[index, END]:
             return index
@@ -270,7 +269,7 @@ def _decide_fate(
         return _LOST, 0
     is_reordered = period >= 0 and bool(_chance(net.keys[link], first_draw + 2, net.noise[period, REORDER_PPM]))
     if is_reordered:
-        extra_ns = product3(draw(net.keys[link], U64(first_draw + 3)), net.figures[LATE_LIMIT], 1, 64)
+        extra_ns = product3(draw(net.keys[link], U64(first_draw + 3)), net.noise[period, LATE], 1, 64)
         due, flight_ns = due + extra_ns, flight_ns + extra_ns
     arrival = due
     if port_ns:
@@ -296,7 +295,7 @@ def _decide_fate(
     duplicate_at = 0
     if period >= 0 and _chance(net.keys[link], first_draw + 4, net.noise[period, DUPLICATE_PPM]):
         net.state[link, NEXT_NUMBER] = number + 2  # the duplicate takes the next frame number
-        duplicate_at = arrival + 1 + product3(draw(net.keys[link], U64(first_draw + 5)), net.figures[LATE_LIMIT], 1, 64)
+        duplicate_at = arrival + 1 + product3(draw(net.keys[link], U64(first_draw + 5)), net.noise[period, LATE], 1, 64)
         if port_ns:
             duplicate_at = _book_port(net, receiver, max(arrival, duplicate_at - port_ns), port_ns)
         if _is_down(net.down, receiver, duplicate_at):

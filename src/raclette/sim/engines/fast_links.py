@@ -17,7 +17,7 @@ import numpy as np
 import numpy.typing as npt
 
 from raclette.sim.engines import compiled
-from raclette.sim.engines.fault_plan import LATE_NS, FaultPlan
+from raclette.sim.engines.fault_plan import FaultPlan, LinkNoise
 from raclette.sim.engines.links import BITS_TO_NS, network_key
 from raclette.sim.models import QUANTILE_BITS, Lan, NetworkModel, Regions, delay_period, pareto_quantiles, port_rates
 
@@ -65,7 +65,7 @@ class FastLinkModel:
             quantiles=quantiles,
             places=node_regions,
             # Rows of (begin, end, and the chances per million of loss, duplication and reordering).
-            noise=np.array(plan.noise, dtype=np.int64).reshape(-1, 5),
+            noise=np.array(plan.noise, dtype=np.int64).reshape(-1, len(LinkNoise._fields)),
             spans=np.array([(blocked.begin, blocked.end) for blocked in plan.shut], dtype=np.int64).reshape(-1, 2),
             pairs=is_blocked,
             down=np.array([(d.node, d.begin, d.end) for d in plan.down], dtype=np.int64).reshape(-1, 3),
@@ -138,10 +138,10 @@ def _pack_delay_parameters(law: int, base: int = 0, *, jitter: int = 0, has_tail
 
     Their order is that of `compiled.LAW` to `compiled.QUANTILE_SHIFT`. `FastLinkModel` appends the delay period.
     `base` is a delay's constant part. With `has_tail`, a draw in the quantile of the longest delays goes to the model
-    instead of the table. `LATE_NS` is the longest extra delay of a reordered or duplicated frame.
+    instead of the table.
     """
     quantile_shift = 64 - QUANTILE_BITS  # the top bits of a 64-bit draw select its quantile
-    return np.array([law, base, jitter, has_tail, LATE_NS, quantile_shift], dtype=np.int64)
+    return np.array([law, base, jitter, has_tail, quantile_shift], dtype=np.int64)
 
 
 def _link_rates(model: NetworkModel, nodes: int) -> IntArray:

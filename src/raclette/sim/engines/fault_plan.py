@@ -9,16 +9,20 @@ Unlike at full fidelity, a crash never loses a persisted record, and a partition
 direction of a link. Times are virtual ns.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from functools import reduce
+from itertools import pairwise
 from typing import NamedTuple
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND
-from raclette.sim.faults import Crash, CutLink, Fault, Impair, Partition
+from raclette.sim.faults import Crash, Fault
+from raclette.sim.faults.spans import Blocked, Down, timeline_of
+from raclette.sim.network import Impairment, LinkFaults, combine_faults
 
 # The end time of a permanent fault.
 NEVER = 1 << 62
-# The longest extra delay of a reordered or duplicated frame.
+# The longest extra delay of a reordered or duplicated frame, unless its fault sets another.
 LATE_NS = 50 * MILLISECOND
 MILLION = 1_000_000
 
@@ -39,6 +43,7 @@ class LinkNoise(NamedTuple):
     loss_ppm: int
     duplicate_ppm: int
     reorder_ppm: int
+    late_ns: int = LATE_NS
 
 
 class Downtime(NamedTuple):
@@ -51,7 +56,7 @@ class Downtime(NamedTuple):
 
 
 class FaultPlan(NamedTuple):
-    """All faults of a run. If periods of `noise` overlap, the last one in the tuple applies."""
+    """All faults of a run. The periods of `noise` do not overlap."""
 
     shut: tuple[BlockedLinks, ...] = ()
     noise: tuple[LinkNoise, ...] = ()
@@ -69,39 +74,45 @@ def make_plan(faults: Sequence[Fault], nodes: int, loss_ppm: int = 0, duplicate_
         if not 0 <= ppm <= MILLION:
             raise ConfigError(f"{name}: {ppm}; accepted are 0 to {MILLION}")
     blocked: list[BlockedLinks] = []
-    noise = [LinkNoise(0, NEVER, loss_ppm, duplicate_ppm, 0)] if loss_ppm or duplicate_ppm else []
+    impairments = [(0, NEVER, LinkFaults(loss_ppm, duplicate_ppm))] if loss_ppm or duplicate_ppm else []
     down: list[Downtime] = []
-    for number, fault in enumerate(faults):
-        end = fault.at + fault.lasting if fault.lasting else NEVER
-        if isinstance(fault, Crash):
-            down.append(Downtime(_checked_node(fault.node, nodes, number), fault.at, end, fault.wipe))
-        elif isinstance(fault, Partition | CutLink):
-            pairs = fault.pairs() if isinstance(fault, Partition) else [(fault.a, fault.b), (fault.b, fault.a)]
-            for pair in pairs:
-                for node in pair:
-                    _checked_node(node, nodes, number)
-            blocked.append(BlockedLinks(fault.at, end, tuple(pairs)))
-        elif isinstance(fault, Impair):
-            if fault.involved:  # the nodes to which the fault is limited
+    for number, span in enumerate(timeline_of(faults)):
+        end = NEVER if span.end is None else span.end
+        for node in span.fault.involved:
+            if not 0 <= node < nodes:
+                raise ConfigError(f"faults.{number}: there is no node {node}; accepted are 0 to {nodes - 1}")
+        match span.effect:
+            case Down(node, wipe) if isinstance(span.fault, Crash):  # the others need a whole node's database
+                down.append(Downtime(node, span.begin, end, wipe))
+            case Blocked(pairs):
+                blocked.append(BlockedLinks(span.begin, end, pairs))
+            case Impairment(rates) if not span.fault.involved:
+                impairments.append((span.begin, end, rates))
+            case Impairment():
                 raise ConfigError(
                     f'faults.{number}: a run with fidelity = "engine" can apply an Impair fault (lost, duplicated or '
                     "reordered messages) only to all connections at once; do not limit this fault to certain nodes, "
                     'or set fidelity = "full"'
                 )
-            noise.append(LinkNoise(fault.at, end, fault.loss_ppm, fault.duplicate_ppm, fault.reorder_ppm))
-        else:
-            raise ConfigError(
-                f'faults.{number}: a run with fidelity = "engine" cannot simulate the fault {type(fault).__name__}; '
-                'use Crash, Partition, CutLink or Impair, or set fidelity = "full"'
-            )
+            case _:
+                raise ConfigError(
+                    f'faults.{number}: a run with fidelity = "engine" cannot simulate the fault '
+                    f'{type(span.fault).__name__}; use Crash, Partition, CutLink or Impair, or set fidelity = "full"'
+                )
     _check_overlap(down)
-    return FaultPlan(tuple(blocked), tuple(noise), tuple(down))
+    return FaultPlan(tuple(blocked), tuple(_combined(impairments)), tuple(down))
 
 
-def _checked_node(node: int, nodes: int, fault_index: int) -> int:
-    if not 0 <= node < nodes:
-        raise ConfigError(f"faults.{fault_index}: there is no node {node}; accepted are 0 to {nodes - 1}")
-    return node
+def _combined(impairments: Sequence[tuple[int, int, LinkFaults]]) -> Iterator[LinkNoise]:
+    """Turn (begin, end, rates) into periods that do not overlap, in which a frame must pass each impairment."""
+    upcoming = sorted(impairments, key=lambda impairment: impairment[0], reverse=True)
+    active: list[tuple[int, LinkFaults]] = []
+    for begin, end in pairwise(sorted({time for impairment in impairments for time in impairment[:2]})):
+        while upcoming and upcoming[-1][0] == begin:
+            active.append(upcoming.pop()[1:])
+        if active := [(until, rates) for until, rates in active if until > begin]:
+            total = reduce(combine_faults, (rates for _, rates in active))
+            yield LinkNoise(begin, end, total.loss_ppm, total.duplicate_ppm, total.reorder_ppm, total.reorder_ns)
 
 
 def _check_overlap(down: list[Downtime]) -> None:

@@ -19,7 +19,7 @@ from typing import TypeAlias
 
 from raclette.primitives.randomness import mix64
 from raclette.primitives.units import SECOND
-from raclette.sim.engines.fault_plan import LATE_NS, MILLION, FaultPlan, LinkNoise
+from raclette.sim.engines.fault_plan import MILLION, FaultPlan, LinkNoise
 from raclette.sim.models import NetworkModel, delay_number, delay_period, port_rates, transfer_times
 from raclette.sim.ports import BURST_NS, PAUSE_SHIFT, Calendar
 
@@ -112,7 +112,7 @@ class LinkModel:
             return LOST, 0, number
         is_reordered = noise.reorder_ppm and _draw_below(MILLION, key, number, _REORDER) < noise.reorder_ppm
         if is_reordered:  # it comes late, and neither waits for the link's other frames nor holds them up
-            arrival += _draw_below(LATE_NS, key, number, _REORDER_DELAY)
+            arrival += _draw_below(noise.late_ns, key, number, _REORDER_DELAY)
 
         due = arrival  # if no other frame is in the way
         flight_ns = arrival - start - path_ns  # the delay alone, without the transfer
@@ -138,7 +138,7 @@ class LinkModel:
         duplicate_at = 0
         if noise.duplicate_ppm and _draw_below(MILLION, key, number, _DUPLICATE) < noise.duplicate_ppm:
             self._next_number[link] = number + 2  # the copy takes a frame number too
-            duplicate_at = arrival + 1 + _draw_below(LATE_NS, key, number, _DUPLICATE_DELAY)
+            duplicate_at = arrival + 1 + _draw_below(noise.late_ns, key, number, _DUPLICATE_DELAY)
             if port_ns:
                 duplicate_at = self._calendars[receiver].book(now, max(arrival, duplicate_at - port_ns), port_ns)
             if self._is_down(receiver, duplicate_at):  # the only fault that is checked for the copy
@@ -184,8 +184,8 @@ class LinkModel:
         return 0
 
     def _noise_at(self, time: int) -> LinkNoise:
-        """Return the rates of random faults at this time. Where periods overlap, the plan's last one applies."""
-        for noise in reversed(self.plan.noise):
+        """Return the rates of random faults at this time."""
+        for noise in self.plan.noise:
             if noise.begin <= time < noise.end:
                 return noise
         return _NO_NOISE

@@ -96,7 +96,7 @@ Ints = npt.NDArray[Any]
 # - DEFER_RETRY: a node repeats no request while the block is under way.
 # - INLINE_VALIDATION: the validation time added to an arrival; 0 if blocks queue for validation instead (SERIAL).
 OVERHEAD, PROCESSING, SERIAL, PRUNE, IMPAIRED, CLEAN, RETRY_AFTER, LOOKAHEAD, HEAP_RESERVE, STOP_AND_WAIT = range(10)
-PUSHED, PUSH_OFFSET, DEFER_RETRY, INLINE_VALIDATION, CONST_LENGTH = range(10, 15)
+PUSHED, PUSH_OFFSET, DEFER_RETRY, INLINE_VALIDATION, NOISE_UNTIL, CONST_LENGTH = range(10, 16)
 # Rows of `RelayArrays.clocks`: when a node's uplink, processor and receiving port are free.
 UPLINK_FREE, CPU_FREE, PORT_FREE = range(3)
 # Indices of `RelayArrays.transmit[a, b]`: a block's time at the sender, at the receiving port, and on an idle path.
@@ -164,7 +164,7 @@ def make_arrays(wiring: RelayNetwork, lookahead: int, rows: int = 4) -> RelayArr
     heap_reserve = 2 * int(degrees.max(initial=0)) + 8 + len(wiring.cuts)
     clean = not (wiring.is_impaired or wiring.duplicate_ppm)
     const = np.zeros(CONST_LENGTH, dtype=np.int64)
-    const[:] = (  # in the order of the indices OVERHEAD to INLINE_VALIDATION
+    const[:] = (  # in the order of the indices OVERHEAD to NOISE_UNTIL
         wiring.overhead,
         wiring.processing,
         wiring.serial,
@@ -179,6 +179,7 @@ def make_arrays(wiring: RelayNetwork, lookahead: int, rows: int = 4) -> RelayArr
         wiring.lookahead,
         wiring.is_impaired and not (wiring.eager_retry or wiring.is_pushed),
         0 if wiring.serial else wiring.processing,
+        wiring.noise_until,
     )
     arrays = RelayArrays(
         meta=np.zeros(META_LENGTH, dtype=np.int64),
@@ -332,7 +333,9 @@ def _send_inv(net: RelayArrays, time: Number, slot: Number, peer: Number, node: 
     arrival = time + net.const[OVERHEAD] + delay_of(net, code, net.places[node], net.places[peer])
     if net.const[IMPAIRED]:
         loss_draw = _loss_draw(net, time, code)
-        while loss_draw < net.keys[LOSS]:  # a lost announcement is repeated until it gets through
+        noisy_until = net.const[NOISE_UNTIL] + arrival - time  # as a time of arrival
+        # A lost announcement is repeated until it gets through.
+        while loss_draw < net.keys[LOSS] and arrival < noisy_until:
             loss_draw = mix(loss_draw + _GOLDEN)
             arrival += net.const[RETRY_AFTER]
             net.meta[LOST] += 1
@@ -353,11 +356,13 @@ def _send(net: RelayArrays, start: Number, arrival: Number, code: Number, port_l
         _queue(net, arrival - port_lead_ns, event)
         return True
     loss_draw = _loss_draw(net, start, code)
-    if loss_draw < net.keys[LOSS] or _is_cut(net, code >> NODE_BITS & NODE_MASK, code & NODE_MASK, start, arrival):
+    is_noisy = start < net.const[NOISE_UNTIL]
+    is_lost = is_noisy and loss_draw < net.keys[LOSS]
+    if is_lost or _is_cut(net, code >> NODE_BITS & NODE_MASK, code & NODE_MASK, start, arrival):
         net.meta[LOST] += 1
         return False
     _queue(net, arrival - port_lead_ns, event)
-    if mix(loss_draw ^ _SALT_DUPLICATE) < net.keys[DUPLICATE]:
+    if is_noisy and mix(loss_draw ^ _SALT_DUPLICATE) < net.keys[DUPLICATE]:
         _queue(net, arrival - port_lead_ns + 1 + np.int64(mix(loss_draw ^ _SALT_LATE) >> _LATE_SHIFT), event)
     return True
 

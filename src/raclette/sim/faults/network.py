@@ -50,13 +50,13 @@ class Partition:
     def begin(self, world: World) -> None:
         for group in self.groups:
             for node in group:
-                world.note(node, "partition", {"with": list(group), "one_way": self.one_way})
+                world.note(node, "partition", {"with": list(group), "one_way": self.one_way, "stacks": True})
         world.block(self.pairs())
 
     def end(self, world: World) -> None:
         for group in self.groups:
             for node in group:
-                world.note(node, "heal", {})
+                world.note(node, "heal", {"with": list(group), "stacks": True})
         world.unblock(self.pairs())
 
 

@@ -307,19 +307,31 @@ class Churn:
     def involved(self) -> tuple[int, ...]:
         return self.nodes
 
+    @property
+    def turns(self) -> int:
+        """How often a node stops."""
+        return -(-self.lasting // max(1, self.away_ns))
+
+    def turn(self, number: int, node_count: int) -> tuple[int, int, int]:
+        """Return the node that stops in this turn, counted from 0, and the times of its stop and restart."""
+        nodes, away_ns = self.nodes or range(node_count), max(1, self.away_ns)
+        return (
+            nodes[number % len(nodes)],
+            self.at + number * away_ns,
+            self.at + min(self.lasting, (number + 1) * away_ns),
+        )
+
     def begin(self, world: World) -> None:
         self._leave(world, 0)
 
     def _leave(self, world: World, turn: int) -> None:
         """Stop the node whose turn it is, and schedule its restart and the next turn."""
-        nodes = self.nodes or tuple(range(len(world.hosts)))
-        node, now, until = nodes[turn % len(nodes)], world.kernel.now, self.at + self.lasting
+        node, _, restart_at = self.turn(turn, len(world.hosts))
         world.crash(node, "clean")
-        restart_at = min(until, now + max(1, self.away_ns))
         # Events with equal time, kind and node run in the order of planning, so the restart precedes the next stop.
         # `turn` represents the event in the run's hash, and None is the callback's unused argument.
         world.plan(restart_at, Kind.FAULT, node, turn, lambda _: world.restart(node), None)
-        if restart_at < until:
+        if turn + 1 < self.turns:
             world.plan(restart_at, Kind.FAULT, node, turn + 1, lambda _: self._leave(world, turn + 1), None)
 
     def end(self, world: World) -> None:
