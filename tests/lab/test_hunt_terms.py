@@ -10,7 +10,7 @@ from findings import search
 
 from raclette.lab.hunt import TACTICS, HuntConfig, hunt, read_replay, run_schedule, run_seed, tactic_of
 from raclette.lab.hunt.checking import check_schedule
-from raclette.lab.hunt.engines.schedule import Crash
+from raclette.lab.hunt.engines.steps import Crash
 from raclette.lab.hunt.finding import DIAGRAM, REPLAY
 from raclette.lab.hunt.shrink import Shrinker
 from raclette.lab.hunt.tactics import TURNS
@@ -130,6 +130,6 @@ def test_hunt_of_chosen_tactics_is_not_weak_for_the_events_of_others() -> None:
 @pytest.mark.slow
 def test_replica_that_crashes_without_a_duration_sleeps_until_the_healing() -> None:
     log = []
-    run_schedule(TERMS, replace(replacement("pbft"), steps=(Crash(at=1, place=3, lasting=0),)), log.append)
+    run_schedule(TERMS, replace(replacement("pbft"), steps=(Crash(at=1, place=3, lasting=0),)), sink=log.append)
     later = [entry.time for entry in log if entry.node == 3 and entry.time > 2e6]
     assert min(later) >= 1_500e6
