@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import sys
 from pathlib import Path
 from threading import Thread
 
@@ -10,6 +11,7 @@ import pytest
 from raclette.compiler.kernels.translate import identity
 from raclette.compiler.machine_code import MachineCode, is_cached
 from raclette.primitives.kernel import keccak
+from raclette.system.files import default_cache
 
 FIVE = "define i64 @five() { ret i64 5 }"
 
@@ -56,3 +58,31 @@ def test_identity_of_kernels_changes_with_constants_from_elsewhere(monkeypatch: 
     before = identity([keccak])
     monkeypatch.setattr(keccak, "FROM_ELSEWHERE", 32, raising=False)
     assert identity([keccak]) != before
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows has no modes")
+@pytest.mark.parametrize(
+    ("levels_up", "mode", "is_trusted"),
+    [(0, 0o644, True), (0, 0o666, False), (1, 0o777, False), (1, 0o1777, False), (2, 0o777, False), (2, 0o1777, True)],
+)
+def test_code_is_compiled_anew_if_others_can_write_its_cache(tmp_path, levels_up, mode, is_trusted):
+    cache, compilations = tmp_path / "above" / "cache", []
+
+    def write_ir():
+        compilations.append(1)
+        return "define i64 @one() { ret i64 1 }"
+
+    MachineCode("one", "key", write_ir, cache)
+    (file,) = cache.glob("*.o")
+    (file, *file.parents)[levels_up].chmod(mode)
+    MachineCode("one", "key", write_ir, cache)
+    assert len(compilations) == (1 if is_trusted else 2)
+    if os.geteuid() == 0:
+        os.chown(file, 12_345, -1)
+        assert not is_cached("one", "key", cache)
+
+
+def test_relative_cache_home_is_ignored(monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", "here")
+    assert default_cache().is_absolute()

@@ -14,6 +14,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO, TypeVar
 
@@ -21,6 +22,8 @@ if sys.platform == "win32":
     from raclette.system import windows
 if TYPE_CHECKING or sys.platform != "win32":
     import fcntl
+    import grp
+    import pwd
 
 T = TypeVar("T")
 
@@ -184,6 +187,34 @@ def is_own_folder(path: Path) -> bool:
     return stat.S_ISDIR(status.st_mode) and status.st_uid == user_id() and not others_can_write
 
 
+def writable_by_others(path: Path) -> Path | None:
+    """Return `path` or a folder above it through which a user other than this one and root can change it; else None.
+
+    `path` must exist, and have no symbolic links. Windows' access lists are not read. Raises OSError.
+    """
+    if sys.platform == "win32":
+        return None
+    for each in (path, *path.parents):
+        status = each.lstat()
+        is_shared = status.st_mode & stat.S_IWOTH or (
+            status.st_mode & stat.S_IWGRP and not _is_own_group(status.st_gid)
+        )
+        # In a sticky folder, such as /tmp, others can add entries but cannot replace ours.
+        is_guarded = each != path and status.st_mode & stat.S_ISVTX
+        if status.st_uid not in (0, os.geteuid()) or (is_shared and not is_guarded):
+            return each
+    return None
+
+
+def _is_own_group(group_id: int) -> bool:
+    """Return whether this is the user's private group, which has write access to new files under `umask 002`."""
+    if sys.platform != "win32":
+        with suppress(KeyError):
+            group, user = grp.getgrgid(group_id), pwd.getpwuid(os.geteuid())
+            return group_id == user.pw_gid and {group.gr_name, *group.gr_mem} == {user.pw_name}
+    return False
+
+
 def unsafe_mode_reason(path: Path, status: os.stat_result) -> str:
     """Return why the mode of a secret file is unsafe, or "" if it is safe. `status` is the file's `stat` result.
 
@@ -213,7 +244,8 @@ def is_mounted_read_only(path: Path) -> bool:
 
 def default_cache() -> Path | None:
     """Return Raclette's folder in the user's cache, which may not exist yet; None without a home folder."""
-    if base := os.environ.get("XDG_CACHE_HOME"):
+    # The XDG specification says to ignore a relative path.
+    if (base := os.environ.get("XDG_CACHE_HOME")) and Path(base).is_absolute():
         return Path(base) / "raclette"
     if sys.platform == "win32" and (base := os.environ.get("LOCALAPPDATA")):
         return Path(base) / "raclette"
