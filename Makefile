@@ -32,7 +32,7 @@ export PATH := $(PATH):/usr/sbin:$(CURDIR)/build/programs/usr/bin:$(CURDIR)/buil
 tests_of = $(or $(TESTS_$(1)),$(error unknown AREA '$(1)': set it to one of $(AREAS))) $(LEFT_OUT:%=--ignore=%)
 READMES := $(addprefix readme-,$(shell .ci/python versions))
 # The targets that `make release` runs. The area `rest` has the rooms of the five designs.
-PARTS := static test $(AREAS:%=slow-%) $(AREAS:%=long-%) matrix pages web3-tests ethereum-cases kill upgrade-previous clients $(READMES) wheels lowest site arm windows
+PARTS := static test $(AREAS:%=slow-%) $(AREAS:%=long-%) matrix pages web3-tests ethereum-cases kill upgrade-previous clients $(READMES) wheels lowest first-patches site arm windows
 # The areas run a sample of these tests. A release leaves it out, because `matrix`, `pages` and `web3-tests` run them all.
 SAMPLED := tests/test_matrix.py tests/cli/test_pages_run.py tests/web3_modules
 # The long tests of the area `node` that measure wall time. They run last, with no other test beside them.
@@ -68,7 +68,7 @@ endef
 
 .PHONY: help setup demo test test-slow test-all long check lint types imports pages ci format hunt mutants experiments matrix kill soak upgrade
 .PHONY: evm-tests rpc-tests evm-fuzz web3-tests contracts clients browser operations belenios readme wheels containers speed bench nightly protobuf docs site pictures score comparison
-.PHONY: requirements clean nightly-evm nightly-hunts nightly-soak nightly-speed lowest unusable-venv setup-javascript nodejs
+.PHONY: requirements clean nightly-evm nightly-hunts nightly-soak nightly-speed lowest first-patches unusable-venv setup-javascript nodejs
 .PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release server crowd arm windows types-windows released-names static upgrade-previous ethereum-cases
 
 # A stamp exists only while its step is complete.
@@ -261,6 +261,9 @@ containers: $(VENV)/dev.stamp ## Run the commands of the page on containers unde
 
 lowest: ## Install the lower bounds of all requirements with the oldest supported Python; run the demo and tests
 	.ci/lowest
+
+first-patches: ## Test restarts, resets, user code and all quick tests on the first patch release of each Python (needs micromamba; ONLY=3.13)
+	.ci/first-patches $(ONLY)
 
 nightly: setup ## Run the checks that take hours, on an idle machine: hostile load, speed, a release with further seeds, kills, hunts, soaks
 	$(BIN)/raclette lab bench hostile --seconds 10
