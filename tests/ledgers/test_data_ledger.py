@@ -21,6 +21,7 @@ from raclette.primitives.errors import (
     Refused,
     StoreDamaged,
     StoreRefused,
+    Unjudged,
 )
 from raclette.primitives.keys import CURVE_ORDER, checksum_address
 
@@ -165,7 +166,7 @@ def test_data_ledger_reports_a_process_without_memory(monkeypatch: pytest.Monkey
 
     monkeypatch.setattr(user_code, "SPARE_BYTES", 2**60)
     ledger = make(reads)
-    with pytest.raises(MemoryError):
+    with pytest.raises(Unjudged, match="memory"):
         ledger.execute(CONTEXT, [ledger.decode(signed(ALICE, b"x"))], DictState({}), strict=True)
 
 

@@ -195,7 +195,7 @@ class World:
         self.chain = TinyChain()
         self.engine = TinyEngine(certificates)
         weight = self._weight
-        self.sync = Sync(self.chain, self.engine, Random(seed, 1), weight, limits)
+        self.sync = Sync(self.chain, lambda: self.engine, Random(seed, 1), weight, limits)
         self.servers: dict[bytes, Server] = {}
         self.now = 0
         self.penalties: list[tuple[bytes, str]] = []
@@ -215,7 +215,7 @@ class World:
         """Restart the sync component, keeping the chain."""
         self._events.clear()
         self._timers.clear()
-        self.sync = Sync(self.chain, self.engine, Random(9, 1), self._weight, limits)
+        self.sync = Sync(self.chain, lambda: self.engine, Random(9, 1), self._weight, limits)
         for peer in self.servers:
             self.greet(peer)
 

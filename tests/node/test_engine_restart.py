@@ -1,7 +1,8 @@
 """Tests of engine restarts: a node keeps running when a peer's message raises an error in its engine."""
 
+import gc
+import weakref
 from collections import Counter
-from contextlib import nullcontext
 from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
@@ -10,9 +11,9 @@ import pytest
 from cluster import Cluster
 from test_deep_forks import Net
 
+from raclette import PROTOCOLS
 from raclette.engine.effects import Finalize
-from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received
-from raclette.engine.message import Message
+from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, TimerFired
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node.consensus.engine_blame import NON_VALIDATORS, NON_VALIDATORS_MAX, TRIAL_MAX, Trials
 from raclette.node.consensus.engine_restart import REASON
@@ -22,6 +23,8 @@ from raclette.primitives.hashing import sha256
 from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.engine import Nakamoto
 from raclette.protocols.pbft.engine import PbftEngine
+from raclette.sim.config import SimConfig, Workload
+from raclette.sim.simulate import Simulation
 
 
 class Failing:
@@ -48,7 +51,7 @@ def test_engine_restarts_after_error_in_peers_message() -> None:
     engine = failing.node.engine
     _pay(cluster)
     assert failing.count == 1
-    assert failing.node.engine is engine
+    assert failing.node.engine is not engine
     assert len(cluster.heads()) == 1
     assert failing.node.chain.finalized.number > 1
     noted = [effect for index, effect in cluster.effects if index == 0 and isinstance(effect, Noted)]
@@ -137,17 +140,14 @@ def test_node_skips_and_does_not_relay_block_that_raises_error_in_engine(monkeyp
     assert net.nodes[1].chain.head == other
 
 
-def fail_at_decisions(monkeypatch: pytest.MonkeyPatch, liar: bytes, *, is_buffered: bool) -> None:
+def fail_at_decisions(monkeypatch: pytest.MonkeyPatch, liar: bytes) -> None:
     """Make each engine that has seen a prepare of the liar raise when it next finalises a block."""
     handle = PbftEngine.handle
-
-    def replay(message: Message | None) -> None:
-        raise OverflowError
 
     def fail(self: Any, event: Event) -> Any:
         effects = handle(self, event)
         if "poison" in vars(self) and any(isinstance(effect, Finalize) for effect in effects):
-            replay(self.poison if is_buffered else None)
+            raise OverflowError
         if isinstance(event, Received) and event.peer == liar and event.message.kind == "prepare":
             self.poison = event.message
         return effects
@@ -168,22 +168,17 @@ def restarts_of(cluster: Cluster, index: int) -> list[Noted]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("is_buffered", [True, False])
-def test_error_that_a_liar_prepared_bans_no_validator_and_the_chain_goes_on(
-    monkeypatch: pytest.MonkeyPatch, is_buffered: bool
-) -> None:
+def test_error_that_a_liar_prepared_bans_no_validator_and_the_chain_goes_on(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = restarting(Cluster())
     liar = cluster.signers[3].public_key
     cluster.keep = lambda sender, receiver, sent: sender != 3 or sent.kind == "prepare"
-    fail_at_decisions(monkeypatch, liar, is_buffered=is_buffered)
+    fail_at_decisions(monkeypatch, liar)
     for raw in sample_transfers(8, 1, cluster.genesis.chain_id, accounts=20):
         cluster.submit(0, raw)
         cluster.run_until(lambda: not any(len(cluster.node(index).mempool) for index in range(3)))
         cluster.run(3_000)
     assert {cluster.node(index).penalties.score(one.public_key) for index in range(3) for one in cluster.signers} == {0}
-    suspects = {restart.detail["peer"] for restart in restarts_of(cluster, 0)}
-    assert suspects
-    assert (suspects == {liar.hex()}) is is_buffered
+    assert restarts_of(cluster, 0)
 
 
 def test_trials_mute_each_validator_in_every_round_and_none_for_long() -> None:
@@ -220,21 +215,46 @@ def test_errors_of_many_node_ids_do_not_prevent_a_view_change(monkeypatch: pytes
     assert NON_VALIDATORS_MAX <= len(restarts_of(cluster, 1)) <= 10
 
 
-@pytest.mark.parametrize("has_message", [True, False])
-def test_error_in_a_local_event_ends_the_node_unless_a_buffered_message_raised_it(has_message: bool) -> None:
-    cluster = restarting(Cluster())
-    node: Any = cluster.node(0)
-    handle = node.engine.handle
-
-    def replay(peer: bytes | None) -> None:
-        raise OverflowError
-
-    node.engine.handle = lambda event: (
-        replay(cluster.signers[3].public_key if has_message else None) if isinstance(event, Pending) else handle(event)
+def test_error_in_a_local_event_ends_the_node_if_a_fresh_engine_repeats_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster, handle = restarting(Cluster()), PbftEngine.handle
+    monkeypatch.setattr(
+        PbftEngine, "handle", lambda self, event: 1 // 0 if isinstance(event, Pending) else handle(self, event)
     )
-    with nullcontext() if has_message else pytest.raises(OverflowError):
+    with pytest.raises(ZeroDivisionError):
         _pay(cluster)
-    assert (node.chain.finalized.number > 0) is has_message
+
+
+@pytest.mark.slow
+def test_liars_buffered_message_that_raises_at_a_timer_ends_no_node(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster, handle = restarting(Cluster()), PbftEngine.handle
+
+    def fail(self: Any, event: Event) -> Any:
+        if isinstance(event, TimerFired) and "poison" in vars(self):
+            raise OverflowError
+        if isinstance(event, Received) and event.peer == cluster.signers[3].public_key:
+            self.poison = event.message
+        return handle(self, event)
+
+    monkeypatch.setattr(PbftEngine, "handle", fail)
+    for raw in sample_transfers(4, 1, cluster.genesis.chain_id, accounts=20):
+        cluster.submit(0, raw)
+        cluster.run_until(lambda: not any(len(cluster.node(index).mempool) for index in range(3)))
+        cluster.run(5_000)
+    assert {restart.detail["kind"] for restart in restarts_of(cluster, 0)} == {"TimerFired"}
+    assert cluster.node(0).chain.finalized.number == 4
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+def test_nothing_keeps_a_replaced_engine(protocol: str) -> None:
+    simulation = Simulation(SimConfig(protocol=protocol, workload=Workload(count=2), checkers=("liveness",)))
+    simulation.run()
+    node = simulation.world.hosts[0].node
+    replaced = weakref.ref(node.engine)
+    node.restart_engine(Pending(node.out.now))
+    gc.collect()
+    assert replaced() is None
+    assert node.engine.status()
 
 
 def test_observer_fetches_the_certificate_of_a_block_that_its_failed_engine_stored() -> None:

@@ -235,7 +235,7 @@ def test_node_reads_no_votes_about_blocks_that_have_long_been_final(monkeypatch:
     cluster.run_until(lambda: bool(cluster.sent) and "prepare" in {sent.kind for _, sent in cluster.sent})
     old = next(sent.frame for _, sent in cluster.sent if sent.kind == "prepare")
     node = cluster.node(0)
-    node.gate = NodeGate(node.engine, node.decode)  # it remembers no signature
+    node.gate = NodeGate(lambda: node.engine, node.decode)  # it remembers no signature
     node.gate.floor = 100
     parcel = node.gate.open(old, NeverAsked())
     validator, observer = cluster.signers[1].public_key, cluster.signers[4].public_key

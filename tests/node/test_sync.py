@@ -395,7 +395,7 @@ def test_blocks_that_a_crash_left_without_certificates_get_them_from_a_peer() ->
     world.chain.finalized = HISTORY[29].header
     world.chain.certificate = lambda block_hash: b""  # type: ignore[method-assign]
     given: list[int] = []
-    sync = Sync(world.chain, world.engine, Random(1, 1), lambda: 40)
+    sync = Sync(world.chain, lambda: world.engine, Random(1, 1), lambda: 40)
     sync.start(0, uncertified_height=40)
     sync.up(0, b"a")
     assert sync.status(0, b"a", HISTORY[39].hash, 40, 40, 30) == ()

@@ -88,6 +88,7 @@ _MEANINGS = {
     "snapshot-failed": "A joining peer asked for a snapshot, and the node could not write one.",
     "seat-replaced": "A term has given this node's seat to another database. The node stops signing, and disconnects.",
     "seat-renewed": "A term has renewed the seat of this node, which had lost its voting record. It signs again.",
+    "block-unjudged": "The chain's rule ran out of memory in this block. The node stays below it until it has enough.",
     "own-signature-found": "This node's key has signed with another database, so the node stops signing.",
     "snapshot-written": "The node has written a snapshot for joining peers.",
     "term-started": "The `validators` of `term` have taken over, `above` that block number.",

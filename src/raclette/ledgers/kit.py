@@ -361,7 +361,7 @@ class OwnLedger(Accounts):
             raise Misuse(f"query {path!r} needs {excess}") from None
         except Refused as refused:
             raise Misuse(text_of(refused)) from None
-        except (KeyboardInterrupt, StoreDamaged, StoreRefused):
+        except (KeyboardInterrupt, MachineRefuses, StoreDamaged, StoreRefused):
             raise  # these concern the node, not the query
         except BaseException as error:
             raise Misuse(f"query {path!r}: {describe_error(error)}") from error

@@ -16,6 +16,9 @@ agree on the result (`Steps.is_local`: admission to the mempool, proposals, quer
 1. With watched integers, aborted after `OPERATIONS_MAX` operations. If it ends before that, the trial is over.
 2. With plain integers, which exposes an endless loop quickly. Of the sizes, only those of `range` are charged.
 3. With watched integers again, to the end. Where nodes must agree, this is the only run.
+
+Admission and proposals (`Steps.is_screening`) also charge for `round`, and for slices and searches of a `range`.
+Validation does not, since stored blocks were judged without that.
 """
 
 import builtins
@@ -23,7 +26,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence, Sized
 from contextlib import suppress
 from copy import deepcopy
 from types import FunctionType, MethodType
-from typing import Any
+from typing import Any, cast
 
 from raclette.ledgers.steps import ITEMS_PER_STEP, RUNNING, OutOfSteps, limited_steps, spend
 
@@ -50,10 +53,15 @@ def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[A
     run with a copy of `value`. It returns the function's arguments, including a state whose changes are discarded.
     """
     steps = limited_steps()  # the step counter of the running call; None if it has no limit
-    if steps is None or largest_integer(value) <= SMALL_MAX:
+    if steps is None:
+        return
+    # A float needs a trial because `12.5 in range(n)` compares it with every item.
+    if largest_integer(value) <= SMALL_MAX and not (steps.is_screening and _may_search_range(function, value)):
         return
     used_before = steps.used
-    watched_builtins = {"range": _ChargingRange, "int": _WatchedInt, "type": _trial_type}
+    watched_builtins: dict[str, Any] = {"range": _ChargingRange, "int": _WatchedInt, "type": _trial_type}
+    if steps.is_screening:
+        watched_builtins |= {"range": _ScreeningRange, "round": _charging_round}
     # The runs still to do, as (replaced builtins, copy of `value`).
     runs = [(watched_builtins, _watched_copy(value))]
     steps.operations_left = OPERATIONS_MAX if steps.is_local else 0  # 0 means that the trial is never aborted
@@ -67,7 +75,7 @@ def probe_sizes(function: Callable[..., Any], value: Any, arguments: Callable[[A
         except _TrialAborted:
             # Queue the second and third run. `uncounted` makes the copy without charging steps.
             runs = [
-                ({"range": _ChargingRange}, steps.uncounted(deepcopy, value)),
+                ({"range": watched_builtins["range"]}, steps.uncounted(deepcopy, value)),
                 (watched_builtins, _watched_copy(value)),
             ]
         # The function may have caught `OutOfSteps`. Restore the trace function that counts lines, which Python removes
@@ -159,7 +167,7 @@ def _install_operator(operation: str, *, is_reflected: bool) -> None:
     compute = getattr(int, name)
 
     def apply(self: int, *others: Any) -> Any:
-        # Every call of a Python function runs the step counter's slow `sys.settrace` hook, so avoid helpers here.
+        # Every call of a Python function runs the step counter's slow hook, so avoid helpers here.
         if (steps := RUNNING.get()) is not None and steps.operations_left:  # the running call's counter
             steps.operations_left -= 1
             if not steps.operations_left:
@@ -213,6 +221,54 @@ class _ChargingRange(Sequence[Any]):
     def __reversed__(self) -> Iterator[int]:
         backwards = self._range[::-1]
         return iter(_ChargingRange(backwards.start, backwards.stop, backwards.step))
+
+
+class _ScreeningRange(_ChargingRange):
+    """A `range` that also charges for its slices, and for the search of anything but an integer."""
+
+    def __getitem__(self, index: Any) -> Any:
+        part = self._range[index]
+        return _Slice(part.start, part.stop, part.step) if isinstance(part, range) else part
+
+    def __contains__(self, item: object) -> bool:
+        if not isinstance(item, int):
+            bounds = self._range
+            is_member = isinstance(item, float) and item.is_integer() and int(item) in bounds
+            end = int(cast(float, item)) if is_member else bounds.stop
+            spend((end - bounds.start) // bounds.step // ITEMS_PER_STEP)
+        return super().__contains__(item)
+
+
+class _Slice(_ScreeningRange):
+    """A slice of a range. In validation's trial that is a real `range`, so this must take code along the same path."""
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._range, name)
+
+    def __contains__(self, item: object) -> bool:
+        return super().__contains__(item) or (not isinstance(item, int) and item in self._range)
+
+    def __eq__(self, other: object) -> bool:
+        return self._range == other
+
+    def __hash__(self) -> int:
+        return hash(self._range)
+
+
+def _charging_round(number: Any, ndigits: Any = None) -> Any:
+    """Replace `round`, which computes 10 ** -ndigits for an integer."""
+    if isinstance(number, int) and isinstance(ndigits, int):
+        spend(_operation_steps("pow", 10, -int(ndigits)))
+    return round(number, ndigits)
+
+
+def _may_search_range(function: Callable[..., Any], value: Any) -> bool:
+    """Return whether the function names `range`, and the JSON value has a float."""
+    parts = [value] if "range" in getattr(getattr(function, "__code__", None), "co_names", ()) else []
+    for part in parts:  # the list grows during the loop
+        if isinstance(part, (dict, list, tuple)):
+            parts += part.values() if isinstance(part, dict) else part
+    return float in map(type, parts)
 
 
 def _with_builtins(function: Callable[..., Any], replaced: Mapping[str, Any]) -> Any:

@@ -4,7 +4,7 @@
 a timeout cannot serve. Instead `user_code.call_user_code` runs it under a `Steps` counter, which works like gas.
 
 A step is an executed line of Python outside Raclette. The count uses no clock and omits what depends on the process:
-imports, logging, the caches of the standard library, and finalisers. Versions of Python count a few constructs
+imports, logging, the caches of `_UNCOUNTED_PACKAGES`, and finalisers. Versions of Python count a few constructs
 differently. One operation such as `2 ** n` is a single line however long it takes: `size_probe` charges for those.
 
 Depth is the number of nested Python functions from the call itself, so it does not depend on the caller's stack, the
@@ -13,19 +13,22 @@ thread or the program's recursion limit. Recursion inside compiled code, such as
 Code that admits a transaction to the mempool or builds a block has tight limits. *Validation* of an existing block has
 looser ones; see `steps_for`.
 
-Counting uses `sys.settrace`. Python calls `Steps._on_call` for each new frame, and sends that frame's later events to
+Counting uses `tracing.TRACER`. It calls `Steps._on_call` for each new frame, and sends that frame's later events to
 the trace function that it returns (typed `Any`): `_on_line`, `_on_uncounted` or None. These interrupt user code by
-raising. Python then turns tracing off, so `_ResumeOnDelete` turns it on again if user code swallows the exception.
+raising. That turns tracing off, so `_ResumeOnDelete` turns it on again if user code swallows the exception.
 """
 
 import gc
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable
 from contextvars import ContextVar
 from opcode import opmap
 from types import FrameType
 from typing import Any, TypeVar
 
+from raclette.ledgers.tracing import TRACER
+from raclette.ledgers.traits import STEP_LIMIT as STEP_LIMIT
+from raclette.ledgers.traits import cautions_of_steps as cautions_of_steps
 from raclette.primitives.errors import ConfigError
 
 # Default of `steps_max`, the step limit that user code declares: a few tenths of a second.
@@ -52,11 +55,9 @@ _COMPREHENSIONS = frozenset(("<listcomp>", "<setcomp>", "<dictcomp>"))
 STEPS_PER_ACCESS = 20
 # Bytes of a record, bits of a shifted integer, or items of a repeated sequence, that cost one step.
 ITEMS_PER_STEP = 16
-# Validation allows this multiple of the limit, so that an honest proposal is valid under all versions of Python:
+# Validation allows this multiple of the limit, so that an honest proposal mostly stays valid on another Python:
 # 3.14 counts a generator inside `any` twice as high as 3.11.
 VALIDATION_FACTOR = 4
-# Name of the genesis parameter that makes the step limit apply to the validation of blocks too.
-STEP_LIMIT = "stepLimit"
 # Packages whose work depends on earlier calls or on the node's settings. Calls into them are not counted.
 _UNCOUNTED_PACKAGES = frozenset(
     ("importlib", "abc", "re", "enum", "typing", "encodings", "_strptime", "logging", "structlog", "warnings")
@@ -110,6 +111,9 @@ class Steps:
         self.limit = limit or 0  # without a limit, `used` stays 0 too, so it never exceeds this
         self.calls = calls
         self.is_local = is_local
+        # Whether this call decides an admission or a proposal; a query has the depth of validation. Only then may
+        # `size_probe` charge more than the stored blocks were judged by.
+        self.is_screening = is_local and calls == CALLS_PROPOSED
         self.used = 0
         # Used only by the module `size_probe`, which makes a trial run of user code to charge for large operations: the
         # integer operations left until that run is aborted. 0 means no limit.
@@ -140,29 +144,34 @@ class Steps:
 
     def untraced(self, function: Callable[..., Result], *arguments: object) -> Result:
         """Call a function with tracing off: faster than `uncounted`, but only for work that runs no user code."""
-        previous_trace = sys.gettrace()
+        previous_trace = TRACER.get()
         try:
-            sys.settrace(None)
+            TRACER.set(None)
             return function(*arguments)
         finally:
-            sys.settrace(previous_trace)
+            TRACER.set(previous_trace)
 
     def call(self, function: Callable[..., Result], *arguments: object) -> Result:
         """Call `function` and count. Raises OutOfSteps, RecursionError. A debugger's trace function is suspended.
 
         The caller must first call `make_room()`, so that Python's own recursion limit does not strike before ours.
+        A failure of the counter raises MachineRefuses, whatever the function has returned or raised.
         """
+        enclosing_trace = TRACER.get()  # that of a counted call which makes this one
+        suspended = TRACER.open()
         gc.callbacks.append(Steps._on_collection)
-        previous_trace, token = sys.gettrace(), RUNNING.set(self)
+        token = RUNNING.set(self)
         self._call_frame = sys._getframe()
-        sys.settrace(self._on_call)
         try:
+            TRACER.set(self._on_call)
             return function(*arguments)
         finally:
             self._call_frame = None
-            sys.settrace(previous_trace)
+            TRACER.set(None)
             RUNNING.reset(token)
             gc.callbacks.remove(Steps._on_collection)
+            TRACER.close(suspended)
+            TRACER.set(enclosing_trace)
 
     @staticmethod
     def _on_collection(phase: str, _: object) -> None:
@@ -218,9 +227,9 @@ class Steps:
         frame: FrameType | None = sys._getframe()
         while frame is not None and frame is not self._call_frame:
             if self.has_limit and not _is_raclette(frame):
-                frame.f_trace = self._on_line
+                TRACER.follow(frame, self._on_line)
             frame = frame.f_back
-        sys.settrace(self._on_call)
+        TRACER.set(self._on_call)
 
 
 def spend(count: int) -> None:
@@ -268,15 +277,6 @@ def steps_for(steps_max: int, *, strict: bool, has_step_limit: bool, is_local: b
     return (
         Steps(VALIDATION_FACTOR * steps_max, CALLS_CHECKED) if has_step_limit else Steps(None, CALLS_WITHOUT_STEP_LIMIT)
     )
-
-
-def cautions_of_steps(parameters: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a warning for the operator if the genesis `parameters` of a chain with user code lack `stepLimit`."""
-    if not parameters.get(STEP_LIMIT):
-        yield (
-            f"{STEP_LIMIT} false: a Byzantine proposer can halt every node with a transaction whose code does not end; "
-            f"to be safe, create a new chain with {STEP_LIMIT} set to true"
-        )
 
 
 def check_steps_max(steps_max: object) -> int:

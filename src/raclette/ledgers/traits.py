@@ -8,7 +8,7 @@ of `bank`, and elections too. Commands, RPC and tools read this through `ledgers
 also resolves the fields `optional_*` for the chain with those parameters.
 """
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
@@ -19,6 +19,8 @@ ACCOUNTS, OUTPUTS = "accounts", "outputs"
 PAYMENTS, NAMES, MESSAGES, ELECTIONS = "payments", "names", "messages", "elections"
 # Clients can append arbitrary values to the chain, record files' hashes, and run EVM contracts.
 ENTRIES, STAMPS, CONTRACTS = "entries", "stamps", "contracts"
+# Name of the genesis parameter that makes the step limit of user code apply to the validation of blocks too.
+STEP_LIMIT = "stepLimit"
 # The chain issues a community's own currency (spec/treasury.md).
 TREASURY = "treasury"
 _CAPABILITIES_BY_MODEL = {
@@ -102,3 +104,12 @@ class Traits:
     def has_transfers(self) -> bool:
         """Whether payments are Ethereum's transfers between accounts."""
         return self.has_payments and ACCOUNTS in self.capabilities
+
+
+def cautions_of_steps(parameters: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a warning for the operator if the genesis `parameters` of a chain with user code lack `stepLimit`."""
+    if not parameters.get(STEP_LIMIT):
+        yield (
+            f"{STEP_LIMIT} false: a Byzantine proposer can halt every node with a transaction whose code does not end; "
+            f"to be safe, create a new chain with {STEP_LIMIT} set to true"
+        )

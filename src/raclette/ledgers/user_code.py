@@ -32,6 +32,10 @@ class TooLarge(Exception):
     """A call that needs more steps, stack or memory than it may use. The message names the resource."""
 
 
+class OutOfMemory(TooLarge):
+    """A call that needs more memory than this machine has. Unlike the other limits, that differs between nodes."""
+
+
 class EndsProgram(Exception):
     """A call that tried to end the program, such as by `sys.exit`. The message is the exception's type name."""
 
@@ -99,7 +103,7 @@ class GuardedState:
             steps.spend(STEPS_PER_ACCESS)
             # The store's own work is not counted, since it depends on this node's caches.
             return steps.uncounted(method, *arguments)
-        except (StoreDamaged, StoreRefused) as failure:
+        except (StoreDamaged, StoreRefused, MemoryError) as failure:
             self._failure = failure
             raise
 
@@ -108,11 +112,14 @@ def call_user_code(function: Callable[..., Result], *arguments: object, steps: S
     """Call `function` within the limits of `steps`. Its own exceptions propagate.
 
     Raises TooLarge if it exceeds those or the memory, and EndsProgram if it exits. Raises MemoryError or RecursionError
-    if the process itself is out of memory or stack, and MachineRefuses if it is out of file descriptors.
+    if the process itself is out of memory or stack, and MachineRefuses if it is out of file descriptors or cannot
+    count.
     """
     make_room()  # raises Python's recursion limit if too little of it is left
     try:
         result = _call_translating_errors(function, arguments, steps)
+    except MachineRefuses:
+        raise
     except Exception:
         # Exceeding the step limit takes precedence over any exception. The counter interrupts the code with the
         # BaseException `OutOfSteps`, which arrives here as EndsProgram. Without a step limit, both numbers are 0.
@@ -129,9 +136,9 @@ def _call_translating_errors(function: Callable[..., Result], arguments: tuple[o
     try:
         return steps.call(function, *arguments)
     except RecursionError:
-        cause = f"more than {steps.calls} nested calls"
+        excess = TooLarge(f"more than {steps.calls} nested calls")
     except MemoryError:
-        cause = "more memory than there is"
+        excess = OutOfMemory("more memory than there is")
     except OSError as error:
         if error.errno in (errno.EMFILE, errno.ENFILE):  # even pure code opens files: `strptime` imports on first use
             raise MachineRefuses("too many open files to run the ledger's code: raise the limit (ulimit -n)") from error
@@ -141,10 +148,10 @@ def _call_translating_errors(function: Callable[..., Result], arguments: tuple[o
     except BaseException as error:
         raise EndsProgram(type(error).__name__) from None
     # Outside the handlers, the exception is released, and with it the memory that the call's frames held.
-    if cause.endswith("there is"):
+    if isinstance(excess, OutOfMemory):
         # After a MemoryError, test the node's memory: this raises MemoryError again if the node itself has too little.
         bytearray(SPARE_BYTES)
-    raise TooLarge(cause)
+    raise excess
 
 
 def text_of(error: BaseException) -> str:

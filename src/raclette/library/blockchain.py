@@ -40,7 +40,16 @@ from raclette.library.values import Record, Valid, as_repeat, encode_value
 from raclette.node.config import NodeConfig, node_config
 from raclette.node.host import Fired, HostEffect, NodeStarted, NonceFound
 from raclette.node.view import NodeView
-from raclette.primitives.errors import DecodeError, InvalidBlock, Misuse, RacletteError, Refused, StoreDamaged
+from raclette.primitives.errors import (
+    DecodeError,
+    InvalidBlock,
+    MachineRefuses,
+    Misuse,
+    RacletteError,
+    Refused,
+    StoreDamaged,
+    Unjudged,
+)
 from raclette.primitives.signing import Ed25519Verifier
 from raclette.store.contract import Store, Table
 from raclette.store.memory import MemoryStore
@@ -334,15 +343,17 @@ class Blockchain(WithoutDataCrit):
 
     def verify_chain(self) -> Answer:
         """Check the store's consistency, then replay all blocks on a new node."""
-        with self._lock:
-            head = self.head.hash
-            for problem in self._node.chain.verify():  # the first one is enough
-                return Answer(Status.INVALID, problem, head)
-            text = self.to_json()
         try:
+            with self._lock:
+                head = self.head.hash
+                for problem in self._node.chain.verify():  # the first one is enough
+                    return Answer(Status.INVALID, problem, head)
+                text = self.to_json()
             self.load_json(text, valid=self.valid)
         except (InvalidBlock, DecodeError) as error:
             return Answer(Status.INVALID, str(error), head)
+        except (MachineRefuses, Unjudged) as error:
+            return Answer(Status.RETRY, str(error), head)
         return Answer(Status.ACCEPTED, "", head)
 
     # Files

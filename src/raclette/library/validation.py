@@ -23,7 +23,7 @@ from raclette.library.pending_state import pending_state
 from raclette.node.host import HostEffect
 from raclette.node.node import Node
 from raclette.node.sync.header_download import time_for
-from raclette.primitives.errors import InvalidCertificate, PeerFault, Refused, UnknownParent
+from raclette.primitives.errors import InvalidCertificate, MachineRefuses, PeerFault, Refused, UnknownParent
 from raclette.primitives.signing import Ed25519Verifier
 
 _VERIFIER = Ed25519Verifier()
@@ -134,6 +134,8 @@ def offer_chain(
     On a chain with changing validator sets (`node.terms`), a block may lack a certificate of its own. Such blocks are
     held back until a descendant's certificate proves them. If only block 7 of 5 to 7 has one, it is verified first, and
     then 5, 6 and 7 are added. Blocks that were added before a refusal stay in the chain.
+
+    Raises MachineRefuses if this machine cannot judge a block.
     """
     ancestors: list[Block] = []  # the blocks held back, oldest first
     for block, certificate in blocks:
@@ -143,13 +145,22 @@ def offer_chain(
         if ancestors and _certifies_ancestors(node, ancestors, block, certificate):
             for ancestor in ancestors:
                 apply_effects(node.offer(clock(), ancestor, is_ancestor=True))
+                _raise_if_unjudged(node, ancestor)
         # A held-back block that the chain still lacks is unproven or invalid, which ends the import.
         ancestors = [ancestor for ancestor in ancestors if node.chain.header(ancestor.hash) is None]
         if ancestors:
             break
         if not (answer := offer(node, block, certificate, clock(), apply_effects, is_saved=True)):
+            _raise_if_unjudged(node, block)
             return f"block {block.number}: {answer.reason}"
     return f"block {ancestors[0].number}: it is invalid, or no certificate proves it" if ancestors else ""
+
+
+def _raise_if_unjudged(node: Node, block: Block) -> None:
+    if node.unjudged_height == block.number and node.chain.header(block.hash) is None:
+        raise MachineRefuses(
+            f"block {block.number} is unjudged: the chain's rule needs more memory than this machine has"
+        )
 
 
 def _certifies_ancestors(node: Node, ancestors: list[Block], block: Block, certificate: bytes) -> bool:

@@ -334,7 +334,7 @@ async def prepare_process(
             transport.bootstrap = Bootstrap(
                 config.node.genesis,
                 identity,
-                node.engine.validators,
+                lambda: node.engine.validators(),
                 transport,
                 configured=config.peers,
                 tracker=config.network.tracker,

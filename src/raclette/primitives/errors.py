@@ -38,6 +38,10 @@ class NotYet(InvalidHeader):
     """A header that may become valid later, such as one dated ahead of this node's clock. It is not a fault."""
 
 
+class Unjudged(NotYet):
+    """A block that this machine lacks the memory to execute. It may be valid, so no peer is blamed."""
+
+
 class InvalidBlock(PeerFault):
     """A block whose content does not match its header or breaks the ledger's rules."""
 

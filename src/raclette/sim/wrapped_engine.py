@@ -90,8 +90,6 @@ def follow_engines(node: Node, on_engine: Callable[[BareEngine], None]) -> None:
 
     A node creates a new engine at each border, and after an error in the engine.
     """
-    # A restart keeps the object `node.engine` and replaces its state, so `outer` stays valid.
-    outer = cast(Any, node.engine)
     original_restart = node.restart_engine
 
     def announce() -> None:
@@ -104,12 +102,13 @@ def follow_engines(node: Node, on_engine: Callable[[BareEngine], None]) -> None:
         if isinstance(node.engine, TermsEngine):
             # `_make` creates a term's engine from its stored records. The lambda calls it, then `announce`, and returns
             # what `_make` returned.
+            outer = cast(Any, node.engine)
             original_make = outer._make
             outer._make = lambda records: (original_make(records), announce())[0]  # type: ignore[func-returns-value]
 
     def restart_and_attach(failed: Event) -> None:
         original_restart(failed)
-        attach()  # the restart has discarded the patches
+        attach()  # the new engine has no patches
 
     attach()
     node.restart_engine = restart_and_attach  # type: ignore[method-assign]

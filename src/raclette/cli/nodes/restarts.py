@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from raclette.cli.output import STORE, TRY_LATER, describe_os_error, fail
-from raclette.primitives.errors import MachineRefuses, RacletteError, SelfCheckFailed, StoreRefused
+from raclette.primitives.errors import MachineRefuses, RacletteError, SelfCheckFailed, StoreRefused, Unjudged
 
 _TEMPORARY_ERRNOS = frozenset(
     {
@@ -54,7 +54,9 @@ def is_temporary(error: BaseException | None) -> bool:
             return True
         if isinstance(error, socket.gaierror):
             return error.errno == socket.EAI_AGAIN
-        if isinstance(error, MemoryError) or (isinstance(error, OSError) and error.errno in _TEMPORARY_ERRNOS):
+        if isinstance(error, MemoryError | Unjudged) or (
+            isinstance(error, OSError) and error.errno in _TEMPORARY_ERRNOS
+        ):
             return True
         error = error.__cause__
     return False

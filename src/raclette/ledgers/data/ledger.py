@@ -43,7 +43,7 @@ from raclette.ledgers.permissions import (
 )
 from raclette.ledgers.step_budget import StepBudget, Undecided
 from raclette.ledgers.steps import STEP_LIMIT, STEPS_MAX, Steps, cautions_of_steps, check_steps_max, steps_for
-from raclette.ledgers.user_code import GuardedState, TooLarge, call_user_code, describe_error
+from raclette.ledgers.user_code import GuardedState, OutOfMemory, TooLarge, call_user_code, describe_error
 from raclette.primitives.errors import (
     ConfigError,
     DecodeError,
@@ -53,6 +53,7 @@ from raclette.primitives.errors import (
     Refused,
     StoreDamaged,
     StoreRefused,
+    Unjudged,
     UnknownQuery,
 )
 from raclette.primitives.hashing import keccak256
@@ -189,6 +190,7 @@ class Data:
 
         `strict` validates a block: a bad entry raises InvalidBlock. Otherwise a block is being built, and a bad or
         undecided entry goes into the result's `refused`. The decorator checks and updates the permissions.
+        Raises Unjudged if the rule runs out of memory in a block on which all nodes must agree.
         """
         result = Execution()
         steps_used = 0  # by the included entries; our own proposal ends once they have together used `steps_max`
@@ -279,7 +281,14 @@ class Data:
         try:
             with self._step_budget.run(transaction.hash, steps):
                 is_valid = call_user_code(self._rule, entry, Past(guarded), steps=steps)
-        except (MachineRefuses, MemoryError, RecursionError, StoreDamaged, StoreRefused):
+        except (OutOfMemory, MemoryError) as shortage:
+            # A node may decline an entry for itself, but its memory must not decide what all nodes have to agree on.
+            if not steps.is_local:
+                raise Unjudged("out-of-memory", "the chain's rule needs more memory than this machine has") from None
+            if isinstance(shortage, MemoryError):
+                raise
+            is_valid, cause = False, f": it needs {shortage}"
+        except (MachineRefuses, RecursionError, StoreDamaged, StoreRefused):
             raise  # a failure of this computer or its store must not decide validity
         except Undecided:
             return _UNDECIDED

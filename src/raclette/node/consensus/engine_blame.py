@@ -4,7 +4,7 @@ When the consensus engine raises an exception, the node restarts it (`engine_res
 recurring at once: the node drops the messages of a *muted* author before the engine sees them. Times are nanoseconds.
 
 A message's *author* signed it, and its *peer* delivered it; the peer stands in for a missing author. A *suspect* is the
-node that an error's traceback points to, and a *culprit* one that really causes errors.
+sender of the event that failed, and a *culprit* a node that really causes errors.
 
 The event during which an engine fails need not be the cause: engines buffer messages, orphans and votes, and an earlier
 message may have damaged their state. So an error bans no peer, and an author is muted in one of two ways:
@@ -12,16 +12,13 @@ message may have damaged their state. So an error bans no peer, and an author is
 - An error that the event raises in a fresh engine too is *reproducible*. Its author is muted, twice as long each time.
   An attacker can make any number of node ids, and each restart cancels the view timer. So once a few non-validators
   have caused such errors, all non-validators are muted together.
-- Any other error starts the next *trial*, which mutes one group for seconds: first the peer whose message the engine
-  was working on, then the non-validators, then the other validators, f (the tolerated number of faults) at a time.
+- Any other error starts the next *trial*, which mutes one group for seconds: first the suspect,
+  then the non-validators, then the other validators, f (the tolerated number of faults) at a time.
   One pass through these groups is a *round*. A trial under which the chain grows is repeated a few times. An honest
   validator is thus muted only part of the time, and a single culprit is muted at some point of every round.
 """
 
 from collections.abc import Callable
-from contextlib import suppress
-from traceback import walk_tb
-from typing import Any
 
 from raclette.engine.events import BlockReceived, Event, Received
 from raclette.engine.message import author_of
@@ -49,27 +46,6 @@ def sender_of(event: Event) -> bytes | None:
     if isinstance(event, Received):
         return author_of(event.message) or event.peer
     return event.peer if isinstance(event, BlockReceived) else None
-
-
-def suspect_of(error: Exception, own_id: bytes) -> bytes | None:
-    """Return the other node whose message the engine was working on, which may be a buffered one.
-
-    This is a guess from the traceback: the innermost function with a signed message or a `peer` among its variables.
-    """
-    for frame, _ in reversed(list(walk_tb(error.__traceback__))):
-        variables = frame.f_locals
-        for candidate in (*map(_signer, variables.values()), variables.get("peer")):
-            if isinstance(candidate, bytes) and candidate != own_id:
-                return candidate
-    return None
-
-
-def _signer(value: Any) -> bytes | None:
-    """Return the author if `value` is a signed message, else None."""
-    with suppress(Exception):  # the value may be only partly initialised, or be what caused the error
-        # Every message class has the method `claims`, which lists its signatures.
-        return author_of(value) if hasattr(type(value), "claims") else None
-    return None
 
 
 class Trials:

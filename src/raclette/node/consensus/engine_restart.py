@@ -7,11 +7,9 @@ An engine that fails during an event is in an unknown state. But every engine ca
 crash, and no effect of the failed event has been carried out. So the node treats the error as a crash, and ignores the
 suspected peer for a while (`engine_blame`). The message's block is not relayed, and a stored block that raised an error
 is not replayed. Store errors and broken invariants end the node, since a restart would not help. So does an error in a
-local event, such as a timer, unless the engine was working on a peer's buffered message.
+local event, such as a timer, if a fresh engine repeats it; otherwise a peer's buffered message may be its cause.
 
-After an error in `CAUSED_BY_INPUT`, the order is: `can_recover` and `can_take_over` (restart at all?),
-`is_reproducible` (whom to blame?), `take_over`, `report`. The *sender* delivered the failed event. The *suspect* is a
-guess from the traceback, for when an earlier message may have done the harm.
+A restart makes a new engine. So no part of a node keeps the engine: each reads `Node.engine` when it needs it.
 """
 
 from collections.abc import Callable
@@ -23,9 +21,9 @@ from raclette.engine.effects import Accuse, Effect
 from raclette.engine.events import Event, Gathered, Received, Started
 from raclette.engine.message import carries_block
 from raclette.node.consensus.consensus_relay import ConsensusRelay
-from raclette.node.consensus.engine_blame import sender_of, suspect_of
+from raclette.node.consensus.engine_blame import sender_of
 from raclette.node.outbound import Outbound
-from raclette.primitives.errors import ConfigError, PeerFault
+from raclette.primitives.errors import PeerFault
 
 # The exceptions that an unexpected value in a message can cause. Errors of the store (OSError, RuntimeError,
 # StoreDamaged) are not among them.
@@ -50,12 +48,6 @@ def is_from_peers(event: Event) -> bool:
     return isinstance(event, Gathered) or sender_of(event) is not None
 
 
-def can_recover(event: Event, error: Exception, own_id: bytes) -> bool:
-    """Return whether a peer's message, in this event or buffered, may have caused the error."""
-    # `suspect_of` searches the variables in the traceback for another node's message or id.
-    return not isinstance(error, ConfigError) and (is_from_peers(event) or suspect_of(error, own_id) is not None)
-
-
 def is_reproducible(event: Event, make_engine: Callable[[], Engine]) -> bool:
     """Return whether the event raises an error in a fresh engine too. That engine and its effects are discarded.
 
@@ -69,11 +61,6 @@ def is_reproducible(event: Event, make_engine: Callable[[], Engine]) -> bool:
     except CAUSED_BY_INPUT:
         return True
     return False
-
-
-def can_take_over(engine: Engine) -> bool:
-    """Return whether `take_over` works: all state must be in `__dict__`, but a user's engine may have slots."""
-    return hasattr(engine, "__dict__") and not any(kind.__dict__.get("__slots__") for kind in type(engine).__mro__)
 
 
 def report(
@@ -90,10 +77,3 @@ def report(
     suspect = "" if peer is None else peer.hex()
     out.note("engine-restarted", error=detail, where=where, kind=kind, peer=suspect, traceback=calls)
     return () if peer is None else (Accuse(peer, REASON, evidence=b""),)
-
-
-def take_over(engine: Engine, fresh: Engine) -> None:
-    """Give `engine` the state of a `fresh` one in place, since the node's components and threads hold references."""
-    # Share the dict rather than copy it: the new engine's parts may hold `fresh` or its bound methods, and must see the
-    # same state. Both engines must be of the same class.
-    engine.__dict__ = fresh.__dict__

@@ -16,10 +16,10 @@ A *term* is the period of one validator set; it begins above its `base` block.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import pairwise
 from operator import attrgetter
-from typing import Any, NoReturn
+from typing import Any, NoReturn, cast
 
 from raclette.chain.chain import Chain
 from raclette.chain.header import Header
@@ -85,15 +85,15 @@ class _Stored:
 class SelfChecks:
     """Checker of one node's engine. Its methods raise SelfCheckFailed, and keep that as `failure` (CHECK-7)."""
 
-    def __init__(self, engine: Engine, signer: WatchedSigner, chain: Chain, store: Store) -> None:
+    def __init__(self, engine: Callable[[], Engine], signer: WatchedSigner, chain: Chain, store: Store) -> None:
         self.failure: SelfCheckFailed | None = None
-        self._reader = optional_members(engine).promise_reader or _NO_PROMISES
+        self._reader = optional_members(engine()).promise_reader or _NO_PROMISES
         self._signer, self._chain, self._store = signer, chain, store
         self._scopes: dict[bytes, _Stored] = {}  # a cache that `_load` fills, in order of first use
         self._may_exceed_limits = False  # asks `check` to trim that cache after the event
-        # The engine if it supports changes of the validator set, and its terms as of the last check.
-        self._terms_engine = engine if isinstance(engine, TermsEngine) else None
-        self._terms = None if self._terms_engine is None else self._terms_engine.terms
+        self._engine = engine
+        # The engine's terms as of the last check; None unless it supports changes of the validator set.
+        self._terms = first.terms if isinstance(first := engine(), TermsEngine) else None
         if self._terms is not None:
             self._check_order(self._terms)
 
@@ -112,8 +112,8 @@ class SelfChecks:
                 head = self._check_adopted(effect.block_hash, head, final)
             elif type(effect) is Finalize:
                 final = self._check_finalised(effect.block_hash, head, final)
-        if self._terms_engine is not None and self._terms_engine.terms is not self._terms:
-            self._check_terms(self._terms_engine.terms, final)
+        if self._terms is not None and (terms := cast(TermsEngine, self._engine()).terms) is not self._terms:
+            self._check_terms(terms, final)
         if self._may_exceed_limits or len(self._signer.recent) > SIGNATURES_MAX:
             self._forget_oldest()
 

@@ -18,6 +18,7 @@ rare branch that randomised tests must reach.
 """
 
 from collections.abc import Callable
+from typing import cast
 
 from raclette.engine.events import Received
 from raclette.node.consensus.consensus_relay import ConsensusRelay
@@ -48,7 +49,6 @@ class TermHandler:
 
     def __init__(
         self,
-        engine: TermsEngine,
         port: EnginePort,
         out: Outbound,
         links: Links,
@@ -57,19 +57,24 @@ class TermHandler:
     ) -> None:
         # `port` queues events for the engine, `out` collects the node's effects, and `links` iterates over the ids
         # of the connected peers. `blocks` is used only to encode consensus messages for the wire.
-        self.engine, self._port, self._out, self._links, self._blocks = engine, port, out, links, blocks
+        self._port, self._out, self._links, self._blocks = port, out, links, blocks
         self._term_started = term_started  # the node's callback for each change of term
         # The newcomers of records that more than f seats have approved. The node keeps links to them as to validators.
         self.newcomers: tuple[bytes, ...] = ()
-        self._term = engine.terms.current  # lags behind the engine's term until the next `look`
+        self._term = self.engine.terms.current  # lags behind the engine's term until the next `look`
         # The book and its `version` at the last `look`. The version counts changes: 0 means no approval so far.
-        self._last_book, self._last_version = engine.book, 0
+        self._last_book, self._last_version = self.engine.book, 0
         # Peer -> the approvals that it has been sent since the last "repeat".
         self._sent: dict[bytes, list[Approvals]] = {}
         # Whether the timers "relay" and "repeat" are running.
         self._relay_scheduled = self._repeat_scheduled = False
         # The hash of the record that this node would approve as a newcomer, or b"", and since when it waits for links.
         self._awaited_record, self._awaited_since = b"", 0
+
+    @property
+    def engine(self) -> TermsEngine:
+        """The node's present engine."""
+        return cast(TermsEngine, self._port.engine)
 
     def submit(self, approvals: Approvals, verifier: Verifier) -> None:
         """Queue a client's approvals for the engine. Raises Refused."""

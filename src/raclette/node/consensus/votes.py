@@ -25,7 +25,7 @@ from collections.abc import Callable, Hashable
 from raclette.chain.chain import Chain
 from raclette.engine.events import Gathered, Received
 from raclette.engine.message import Message
-from raclette.engine.vote_counting import CountsVotes, VoteInfo
+from raclette.engine.vote_counting import VoteInfo
 from raclette.node.consensus.consensus_relay import ConsensusRelay
 from raclette.node.consensus.vote_relay import VoteRelay
 from raclette.node.gate import NodeGate
@@ -90,7 +90,7 @@ class Votes:
 
     def __init__(
         self,
-        engine: CountsVotes,
+        as_vote: Callable[[Message], VoteInfo | None],
         enqueue: Callable[[Gathered], None],
         chain: Chain,
         out: Outbound,
@@ -101,7 +101,7 @@ class Votes:
         gate: NodeGate,
         verifier: Verifier,
     ) -> None:
-        self._engine, self._enqueue, self._chain, self._out, self._links = engine, enqueue, chain, out, links
+        self._as_vote, self._enqueue, self._chain, self._out, self._links = as_vote, enqueue, chain, out, links
         self._penalties, self._blocks, self._vote_relay = penalties, blocks, vote_relay
         self._gate, self._verifier = gate, verifier
         # An index into `_places` for undecoded frames: prefix -> box. It lacks the boxes whose prefix is unknown.
@@ -142,7 +142,7 @@ class Votes:
 
     def join(self, event: Received) -> Received | Gathered:
         """Count a verified message if it is a vote. Return `event`, or `Gathered` if deferred votes must join it."""
-        ballot = self._engine.ballot(event.message)
+        ballot = self._as_vote(event.message)
         votes = () if ballot is None else self._count(ballot, event.message)
         if ballot is not None and ballot.alone:
             # The message is more than a vote, so it stays an event of its own, and the deferred votes are queued.
@@ -153,7 +153,7 @@ class Votes:
 
     def count_own_vote(self, message: Message, frame: bytes) -> None:
         """Count a message that we send, if it is a vote. `frame` is its encoding, or empty if it had no receiver."""
-        ballot = self._engine.ballot(message)
+        ballot = self._as_vote(message)
         if ballot is not None:
             # Cache our signature as verified, since it will come back in certificates.
             self._gate.trust(message.claims())

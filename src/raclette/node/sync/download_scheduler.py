@@ -35,10 +35,10 @@ from collections.abc import Callable
 from operator import attrgetter
 
 from raclette.chain.header import Header
-from raclette.engine.contract import ChainView, Engine, optional_members
+from raclette.engine.contract import ChainView, Engine
 from raclette.engine.effects import SetTimer
 from raclette.node.sync.effects import Ask, Penalise
-from raclette.node.sync.header_download import HeaderDownload
+from raclette.node.sync.header_download import HeaderDownload, border_test_of
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import GetHeaders
 from raclette.node.sync.peers import SyncPeer
@@ -59,7 +59,7 @@ class DownloadScheduler:
     def __init__(
         self,
         chain: ChainView,
-        engine: Engine,
+        engine: Callable[[], Engine],
         random: Random,
         total_weight: Callable[[], int],
         limits: SyncLimits,
@@ -80,7 +80,7 @@ class DownloadScheduler:
         self._deferred_timer_runs = False
         self._chain = chain
         self._engine = engine
-        self._ends_term = optional_members(engine).ends_term  # tests a header for a border; None without borders
+        self._ends_term = border_test_of(engine)  # tests a header for a border; None without borders
         self._random = random
         self._total_weight = total_weight  # returns the fork-choice weight of our own chain
         self._limits = limits
@@ -117,7 +117,7 @@ class DownloadScheduler:
 
     def _make_room(self, peer: bytes, fetch_counts: Counter[bytes]) -> bool:
         """Evict a deferred fetch of an owner who deserves it less than `peer`; return whether there was one."""
-        validators = self._engine.validators()
+        validators = self._engine().validators()
 
         def eviction_rank(owner: bytes) -> tuple[bool, int]:
             # Non-validators lose a fetch first, then whoever has most. The count includes `peer`'s new fetch.
@@ -185,7 +185,7 @@ class DownloadScheduler:
 
     def _deferred_by_priority(self) -> list[tuple[bytes, bytes]]:
         """Return (block hash, peer) of the deferred fetches, those of validators first."""
-        validators = self._engine.validators()
+        validators = self._engine().validators()
         return sorted(self.deferred.items(), key=lambda fetch: fetch[1] not in validators)
 
     def continues_from(self, block_hash: bytes) -> bool:
@@ -216,7 +216,7 @@ class DownloadScheduler:
             sync_peer.delivered()  # resets its back-off
         if useful and not download.ended and tip is not None and not self._is_at_head(download, tip):
             # The peer has more headers. Decide whether it keeps its turn.
-            if self._engine.needs_certificate and download.barren >= self._limits.barren_max:
+            if self._engine().needs_certificate and download.barren >= self._limits.barren_max:
                 sync_peer.pause(now, download.barren, self._limits)
                 mark("barren-run-paused")
                 download.barren = 0
@@ -235,11 +235,11 @@ class DownloadScheduler:
         self.main = None
         if download.barren and self.is_better(sync_peer):
             # With certificates, headers cost no work to invent, so each barren answer lengthens the pause.
-            sync_peer.pause(now, download.barren if self._engine.needs_certificate else 1, self._limits)
+            sync_peer.pause(now, download.barren if self._engine().needs_certificate else 1, self._limits)
             mark("claim-fell-short")
             # This marks the claim as refuted, and doubles the pause each time that the same claim is not fulfilled.
             sync_peer.note_unfulfilled_claim(now, self._limits)
-        if useful and self._engine.needs_certificate:
+        if useful and self._engine().needs_certificate:
             return  # an honest peer's last blocks may get their certificates later, without another status
         if not download.ended and (tip is None or not download.released):
             mark("claim-unproven")
@@ -256,7 +256,7 @@ class DownloadScheduler:
     def _is_at_head(self, download: HeaderDownload, tip: Header) -> bool:
         """Return whether the download has reached what its peer claims. With certificates, that is a height."""
         sync_peer = self._requests.peers[download.peer]
-        return tip.hash == sync_peer.head_hash or (self._engine.needs_certificate and tip.number >= sync_peer.height)
+        return tip.hash == sync_peer.head_hash or (self._engine().needs_certificate and tip.number >= sync_peer.height)
 
     def _is_turn_over(self, now: int, download: HeaderDownload) -> bool:
         """Return whether the main download has used up its turn and another peer claims a better head."""
@@ -295,7 +295,7 @@ class DownloadScheduler:
         if len(holding := self.holding()) > self._limits.waiting_max:
             # Prefer a download in its first pass, and of those the one whose branch weighs least so far.
             weakest = min(holding, key=lambda one: (bool(one.marks), one.gain))
-            if self._engine.needs_certificate and not weakest.marks:
+            if self._engine().needs_certificate and not weakest.marks:
                 # Unproven headers cost nothing to invent, so they must not displace an honest download. Only shrink it.
                 weakest.fold(self._limits.headers_max // 2, keep=1)
             else:
@@ -390,7 +390,7 @@ class DownloadScheduler:
         # The first case: we may have all its blocks, but need its certificates to make them final.
         if sync_peer.final > self._chain.finalized.number and (self._lacks_proof or self._is_at_border(sync_peer)):
             return True
-        if self._engine.needs_certificate:
+        if self._engine().needs_certificate:
             claims_more = sync_peer.height > self._chain.head.number
         else:
             claims_more = sync_peer.weight > self._total_weight()

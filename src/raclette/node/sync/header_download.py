@@ -24,8 +24,9 @@ The function `mark` labels a rare code path that randomised tests must reach. It
 """
 
 from collections import OrderedDict, deque
-from collections.abc import Container
+from collections.abc import Callable, Container
 from dataclasses import dataclass, field
+from typing import Any, cast
 
 from raclette.chain.header import ZERO_NONCE, Header
 from raclette.engine.contract import ChainView, Engine, Lookup, judged_at, optional_members
@@ -44,6 +45,13 @@ def time_for(engine: Engine, header: Header, certificate: bytes, now: int) -> in
     """
     # `before` means that the header was accepted earlier, here by a quorum.
     return judged_at(header, now, before=engine.needs_certificate or bool(certificate))
+
+
+def border_test_of(engine: Callable[[], Engine]) -> Callable[[Header], bool] | None:
+    """Return a function that calls `ends_term` of the present engine; None if the protocol has no terms."""
+    if optional_members(engine()).ends_term is None:
+        return None
+    return lambda header: bool(cast(Any, engine()).ends_term(header))
 
 
 def is_deep_fork(engine: Engine, fork: int, head: int) -> bool:
@@ -126,7 +134,7 @@ class HeaderDownload:
 class HeaderCheck:
     """Checks headers of a download and puts them into the queue."""
 
-    def __init__(self, chain: ChainView, engine: Engine, queue: BlockQueue, limits: SyncLimits) -> None:
+    def __init__(self, chain: ChainView, engine: Callable[[], Engine], queue: BlockQueue, limits: SyncLimits) -> None:
         self._chain = chain
         self._engine = engine
         self._queue = queue
@@ -134,7 +142,7 @@ class HeaderCheck:
         # Hash of an invalid block -> until when (ns) its header is refused.
         self._invalid_until: OrderedDict[bytes, int] = OrderedDict()
         # Returns whether a header is the last of its term. None if the protocol has no terms.
-        self._ends_term = optional_members(engine).ends_term
+        self._ends_term = border_test_of(engine)
         # The hash of the last block that an answer has proven to end a term, even by a reset; b"" if none.
         self.border = b""
 
@@ -195,7 +203,7 @@ class HeaderCheck:
                 self._queue.certify(header.hash, certificate)  # in case it was queued without its certificate
                 self.border = header.hash if ends_term else self.border
             if is_stored and certificate and self._lacks_certificate(header):
-                self._engine.check_certificate(header, certificate)
+                self._engine().check_certificate(header, certificate)
                 download.proven.append((header, certificate))
                 has_news = True
             elif is_stored and ends_term and header is proof:
@@ -205,7 +213,7 @@ class HeaderCheck:
             if is_stored and self._is_canonical(header):
                 self._set_common_ancestor(download, header)
             else:
-                download.gain += self._engine.weight(header)
+                download.gain += self._engine().weight(header)
             previous = header
             download.tip = header
             useful += 1
@@ -232,7 +240,7 @@ class HeaderCheck:
             download.lost = True  # we requested this branch, and it has lost since: not the peer's fault
             return False
         # The main download met an uncertified header.
-        if self._engine.needs_certificate and not (certificate or download.target):
+        if self._engine().needs_certificate and not (certificate or download.target):
             # TERM-34: do not let the engine judge this header, since its term may have begun with a reset that we do
             # not know. It is released only once it is proven, and then a quorum has judged it.
             _check_number(header, parent)
@@ -263,7 +271,7 @@ class HeaderCheck:
 
     def _lacks_certificate(self, header: Header) -> bool:
         """Return whether the block needs a certificate and has none here."""
-        is_needed = self._engine.needs_certificate and header.number > self._chain.finalized.number
+        is_needed = self._engine().needs_certificate and header.number > self._chain.finalized.number
         return is_needed and not self._chain.certificate(header.hash)
 
     def _check(self, now: int, header: Header, certificate: bytes, parent: Header, lookup: Lookup) -> None:
@@ -273,9 +281,9 @@ class HeaderCheck:
         _check_number(header, parent)
         if header.number <= self._chain.finalized.number:
             raise InvalidHeader("conflicts-with-final", f"block {header.number}")
-        self._engine.check_header(header, parent, lookup, time_for(self._engine, header, certificate, now))
-        if certificate and self._engine.needs_certificate:
-            self._engine.check_certificate(header, certificate)
+        self._engine().check_header(header, parent, lookup, time_for(self._engine(), header, certificate, now))
+        if certificate and self._engine().needs_certificate:
+            self._engine().check_certificate(header, certificate)
 
     def _release(self, download: HeaderDownload, proof: Header | None) -> None:
         """Put into the queue what may be fetched now. `proof` is the answer's last header that proves its ancestors."""
@@ -306,7 +314,7 @@ class HeaderCheck:
 
     def _needs_no_weight(self, download: HeaderDownload) -> bool:
         """Return whether the download's blocks may be fetched regardless of weight."""
-        return self._engine.needs_certificate or (bool(download.target) and not download.deep)
+        return self._engine().needs_certificate or (bool(download.target) and not download.deep)
 
     def _enqueue(self, download: HeaderDownload, count: int) -> None:
         """Move the first `count` held headers into the queue. End the download if their parent has been dropped."""
@@ -319,7 +327,7 @@ class HeaderCheck:
         # The last released header is the parent of those that stay held.
         download.fork, _ = download.held[count - 1]
         del download.held[:count]
-        download.fork_gain = download.gain - sum(self._engine.weight(header) for header, _ in download.held)
+        download.fork_gain = download.gain - sum(self._engine().weight(header) for header, _ in download.held)
 
     def _lacks(self, block_hash: bytes) -> bool:
         return block_hash not in self._queue and self._chain.header(block_hash) is None
@@ -360,12 +368,12 @@ class HeaderCheck:
 
     def _weigh_from(self, download: HeaderDownload, fork: Header) -> None:
         """Start weighing at `fork`, the parent of an answer's first header. Its side branch, if any, counts as gain."""
-        if self._engine.needs_certificate:
+        if self._engine().needs_certificate:
             return
         base: Header | None = fork
         gain = 0
         while base is not None and not self._is_canonical(base):
-            gain += self._engine.weight(base)
+            gain += self._engine().weight(base)
             base = self._queue.header(base.parent_hash) or self._chain.header(base.parent_hash)
         self._set_common_ancestor(download, base or self._chain.genesis)
         download.gain = gain
@@ -373,7 +381,7 @@ class HeaderCheck:
     def _set_common_ancestor(self, download: HeaderDownload, header: Header) -> None:
         """Reset the weights at a block that both branches have."""
         download.gain, download.own_gain, download.weighed = 0, 0, header.number
-        download.deep = is_deep_fork(self._engine, header.number, self._chain.head.number)
+        download.deep = is_deep_fork(self._engine(), header.number, self._chain.head.number)
 
     def _is_heavier(self, download: HeaderDownload) -> bool:
         """Return whether the headers outweigh our branch.
@@ -383,5 +391,5 @@ class HeaderCheck:
         while download.own_gain < download.gain and download.weighed < self._chain.head.number:
             download.weighed += 1
             ours = self._chain.canonical(download.weighed)
-            download.own_gain += 0 if ours is None else self._engine.weight(ours)
+            download.own_gain += 0 if ours is None else self._engine().weight(ours)
         return download.gain > download.own_gain

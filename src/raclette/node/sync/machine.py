@@ -59,7 +59,7 @@ class Sync:
     def __init__(
         self,
         chain: ChainView,
-        engine: Engine,
+        engine: Callable[[], Engine],
         random: Random,
         total_weight: Callable[[], int],
         limits: SyncLimits | None = None,
@@ -134,7 +134,7 @@ class Sync:
 
         Evidence is a certificate or work, or the claim of a peer that is delivering the headers towards it.
         """
-        proven = self._queue.highest_decided() if self._engine.needs_certificate else self._queue.highest()
+        proven = self._queue.highest_decided() if self._engine().needs_certificate else self._queue.highest()
         needed, is_better = self._chain.head.number + 1, self._downloads.is_better
         # `delivering` is the claimed height towards which a peer is sending headers, or 0.
         sources = (one for one in self._peers.values() if one.delivering and one.may_have(needed) and is_better(one))
@@ -336,7 +336,7 @@ class Sync:
             delivered += 1
             new_bytes += sum(map(len, body))
             highest_new = max(highest_new, wanted.header.number)
-            is_useful = is_useful or wanted.proven or bool(wanted.certificate) or not self._engine.needs_certificate
+            is_useful = is_useful or wanted.proven or bool(wanted.certificate) or not self._engine().needs_certificate
             self._import_ready(wanted.header.parent_hash)
         self.useful_answers += is_useful
         self._requests.count_new_bodies(peer, new_bytes)
@@ -496,7 +496,7 @@ class Sync:
 
     def _must_have(self, peer: bytes, wanted: Wanted) -> bool:
         """Return whether a peer that was asked must have the body: it sent the header, or the block is decided."""
-        is_decided = self._engine.needs_certificate and (wanted.proven or bool(wanted.certificate))
+        is_decided = self._engine().needs_certificate and (wanted.proven or bool(wanted.certificate))
         return is_decided or peer == wanted.source
 
     def _has_faster(self, now: int, request: Request) -> bool:

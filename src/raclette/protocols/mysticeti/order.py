@@ -24,7 +24,7 @@ from raclette.chain.header import ZERO_NONCE, Header
 from raclette.engine.contract import Draft
 from raclette.engine.effects import Adopt, Finalize
 from raclette.engine.nesting import Mark
-from raclette.primitives.errors import InvariantBroken
+from raclette.primitives.errors import InvariantBroken, Unjudged
 from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.protocols.core import CommitteeCore
 from raclette.protocols.kit.finalisation import ROUND_BYTES, extra_data
@@ -133,9 +133,12 @@ class Order:
         blocks: list[Block] = []
         before = self.last
         for slot, verdict in self._committer.decide(self.last, top):
+            try:
+                # `verdict.chosen` is the committed leader vertex, or None if the slot is skipped.
+                block = self._execute(slot, verdict.chosen) if verdict.chosen is not None else None
+            except Unjudged:  # the next call tries this slot again
+                break
             self.last = slot
-            # `verdict.chosen` is the committed leader vertex, or None if the slot is skipped.
-            block = self._execute(slot, verdict.chosen) if verdict.chosen is not None else None
             if block is not None:
                 blocks.append(block)
         if self.last != before:
@@ -177,7 +180,11 @@ class Order:
             # If not all transactions fit, each of their proposers gets an equal share of the block.
             proposers=tuple(author for _, author in proposed),
         )
-        block = core.chain.build(core.final, draft)
+        try:
+            block = core.chain.build(core.final, draft)
+        except Unjudged:
+            self.ordered.difference_update(unordered)
+            raise
         core.chain.check(block)  # raises if the block is invalid
         # Make the block the head, and final. Its certificate is stored later, once a quorum has sealed it.
         core.emit(Adopt(block.hash), Finalize(block.hash, certificate=b""))

@@ -21,6 +21,7 @@ from collections import deque
 from typing import TYPE_CHECKING
 
 from raclette.engine.contract import Draft
+from raclette.primitives.errors import Unjudged
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.mysticeti.committer import WAVE
 from raclette.protocols.mysticeti.messages import Ref, Vertex
@@ -81,7 +82,10 @@ class Pace:
         transactions = () if vertex.block is None else vertex.block.transactions
         # `build` leaves out what it cannot execute. If the first transaction succeeds, the rest need not be tried.
         drafts = (Draft(core.final.timestamp, transactions=some) for some in (transactions[:1], transactions[1:]))
-        return any(draft.transactions and core.chain.build(core.final, draft).transactions for draft in drafts)
+        try:
+            return any(draft.transactions and core.chain.build(core.final, draft).transactions for draft in drafts)
+        except Unjudged:
+            return False
 
     def next_round(self, last_proposed: int) -> int:
         """Return the current round, or an earlier one that needs our vertex to certify or to lead (MYS-17).

@@ -32,6 +32,7 @@ from raclette.primitives.errors import (
     InvalidCertificate,
     InvalidHeader,
     NotYet,
+    Unjudged,
     UnknownParent,
 )
 from raclette.primitives.signing import Claim
@@ -215,6 +216,8 @@ class Nakamoto:
             self._chain.check(block)  # executes the block, and keeps it if it is valid
         except UnknownParent:
             self._buffer_orphan(peer, block, effects)
+            return False
+        except Unjudged:  # Sync offers it again.
             return False
         except NotYet:  # The block is early.
             self._buffer_early(now, peer, block, effects)

@@ -18,7 +18,7 @@ from typing import Any
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Adopt, Effect, Finalize
 from raclette.engine.events import BlockReceived, Event, Gathered, Received
-from raclette.engine.message import Message, author_of, carries_block, counts_as_vote
+from raclette.engine.message import author_of, carries_block, counts_as_vote
 from raclette.node.node import Node
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
@@ -37,8 +37,7 @@ ERRORS_MAX = 3
 # When a transient error strikes: "before" or "after" the engine handles a peer's event, or after such an event that
 # "decides" a block for the first time at that node.
 TRANSIENT = ("before", "after", "decides")
-# The node looks in the traceback for a message to blame. With "buffered" it finds the poison there, as if the engine
-# had put it aside and handled it now. With "prepared" it does not, as if the poison had only left a bad state behind.
+# A culprit's message (the poison) raises at a later decision. The two names act alike; stored replays have both.
 LASTING = ("buffered", "prepared")
 # For how long after `EngineError.at` the culprit's messages other than votes are poison. This must end, since muting
 # cannot avoid a block that others have built on. Its votes stay poison for ever, also while liveness is checked.
@@ -152,10 +151,8 @@ class FailingEngines(Simulation):
             self._raise_if_due(index, kinds)
             # Unlike "decides", poison also strikes at a block that the node has decided before.
             if decided and pending_poison:
-                error, poison = pending_poison.popitem()
+                error, _ = pending_poison.popitem()
                 self.raised[error.how] += 1
-                if error.how == "buffered":
-                    _replay(poison.peer, poison.message)  # always raises
                 raise InjectedError(error.how)
             if isinstance(event, Received):
                 pending_poison.update({error: event for error in self._errors if self._is_poison(error, event)})
@@ -183,8 +180,3 @@ class FailingEngines(Simulation):
             return False
         origin = author_of(event.message) or event.peer  # the signer, or the sender if there is none
         return origin == self.world.hosts[error.node].node_id
-
-
-def _replay(peer: bytes, message: Message) -> None:
-    """Raise as a handler does for a buffered message. The node finds whom to blame in this frame's variables."""
-    raise InjectedError(f"buffered {message.kind} of {peer.hex()[:16]}")

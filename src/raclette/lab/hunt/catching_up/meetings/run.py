@@ -87,7 +87,7 @@ class MeetingRun:
         validators = tuple(name for name, peer in self._peers.items() if peer.plan.is_validator)
         self._rules = rules = HeaderRules(meeting.rule, chain, validators)  # the engine, as sync sees it
         limits = SyncLimits(**meeting.limits)
-        self._sync = Sync(cast(ChainView, chain), cast(Engine, rules), random, chain.weight, limits, root_of)
+        self._sync = Sync(cast(ChainView, chain), lambda: cast(Engine, rules), random, chain.weight, limits, root_of)
         # `bare` is the height up to which the node starts with blocks that may lack their certificates.
         self.node = SyncingNode(self._sync, chain, rules, bare=0 if is_mined else meeting.own.height)
         self._events: list[tuple[int, int, Callable[[], None]]] = []  # a heap of (time, sequence number, action)
