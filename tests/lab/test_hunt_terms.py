@@ -128,8 +128,9 @@ def test_hunt_of_chosen_tactics_is_not_weak_for_the_events_of_others() -> None:
 
 
 @pytest.mark.slow
-def test_replica_that_crashes_without_a_duration_sleeps_until_the_healing() -> None:
+def test_drawn_sleeper_is_down_until_the_healing() -> None:
+    drawn = (TERMS.draw("pbft", seed) for seed in range(99))
+    sleep = next(step for each in drawn for step in each.steps if isinstance(step, Crash) and step.at == 1)
     log = []
-    run_schedule(TERMS, replace(replacement("pbft"), steps=(Crash(at=1, place=3, lasting=0),)), sink=log.append)
-    later = [entry.time for entry in log if entry.node == 3 and entry.time > 2e6]
-    assert min(later) >= 1_500e6
+    run_schedule(TERMS, replace(replacement("pbft"), steps=(replace(sleep, place=3),)), sink=log.append)
+    assert min(entry.time for entry in log if entry.node == 3 and entry.time > 2e6) >= 1_500e6

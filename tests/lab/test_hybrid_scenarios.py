@@ -62,7 +62,7 @@ def test_complaints_elect_before_the_day_is_over() -> None:
 
 @pytest.mark.parametrize(
     ("seats", "liars", "accepted"),
-    [(8, 1, False), (32, 1, True), (64, 2, False), (128, 2, True), (128, 3, False)],
+    [(8, 1, False), (32, 1, True), (64, 2, False), (128, 1, True), (128, 2, False), (128, 3, False)],
 )
 def test_more_seats_tolerate_more_liars_up_to_a_hash_power_bound(seats: int, liars: int, accepted: bool) -> None:
     """Of 12 equal miners: one in 12 of the work is a third of 8 seats too often, three in 12 take a third of all."""

@@ -295,7 +295,7 @@ def test_a_scheduler_that_is_not_there_is_named(tmp_path: Path, monkeypatch: pyt
 
 
 def test_sweep_notes_name_the_runs_beyond_the_tolerance() -> None:
-    scenario = scenario_from({"nodes": 4})
+    scenario = scenario_from({"nodes": 4, "liars": [{"kind": "silent"}]})
     runs = [(scenario, {"share": share, "seed": 1, "beyond": share > 0.3}) for share in (0.2, 0.4)]
     (note,) = sweep_notes(runs, ["share"])
     assert note.startswith("The liars exceeded what pbft tolerates")

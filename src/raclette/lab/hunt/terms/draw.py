@@ -64,6 +64,8 @@ FEATURES = (
 PHASE_MS = 400
 # The kinds of message with which the protocol `mysticeti` certifies blocks after they have become final.
 SEALS = ("seal", "settled")
+# A duration beyond the end of every schedule.
+_UNTIL_HEALED_MS = 600_000
 
 
 class _Builder(SwarmBuilder):
@@ -209,8 +211,10 @@ class _Builder(SwarmBuilder):
         if self.nodes > 2 and self.draws_feature("sleeper", one_in=2):
             sleeper = self.absent_node = random.below(self.nodes)
             alone = tuple(int(place == sleeper) for place in range(self.places))  # each place's side of a partition
-            # A duration of 0 lasts until the network heals.
-            absences: tuple[Step, ...] = Crash(at=1, lasting=0, place=sleeper), Cut(at=1, lasting=0, groups=alone)
+            absences: tuple[Step, ...] = (
+                Crash(at=1, lasting=_UNTIL_HEALED_MS, place=sleeper),
+                Cut(at=1, lasting=_UNTIL_HEALED_MS, groups=alone),
+            )
             self.steps.append(random.choice(absences))
         for term in range(random.between(1, CHANGES_MAX)):
             expired = self.add_refused(seats) if self.draws_feature("refused", one_in=2) else None

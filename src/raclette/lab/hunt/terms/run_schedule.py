@@ -165,7 +165,7 @@ class TermRunner(StepRunner):
         """Sign and submit the replica's approval as its operator would; retry later if the replica is down."""
         world, now = self.world, self.world.now // SECOND
         if not replica.up:
-            self._before_healing(POLL_MS, partial(self._approve, replica, record, step))
+            self._later(POLL_MS, partial(self._approve, replica, record, step))
             return
         # A signer's latest approval counts, so honest timestamps strictly increase. A Byzantine signer may reuse one.
         issued = max(now, self._last_approval_s.get(replica.number, 0) + 1) if replica.honest else now
@@ -176,9 +176,10 @@ class TermRunner(StepRunner):
         self._submit(replica, approvals, step)
         # Some operators change their mind, `regret` ms later.
         if replica.place in step.withdrawers:
-            self._before_healing(step.regret, partial(self._withdraw, replica, record, step))
+            self._later(step.regret, partial(self._withdraw, replica, record, step))
 
-    def _before_healing(self, ms: int, action: Callable[[], None]) -> None:
+    def _later(self, ms: int, action: Callable[[], None]) -> None:
+        """Schedule the action unless the network has healed. Unlike in the base class, 0 is now, as replays expect."""
         self.world.at(ms * MILLISECOND, partial(self._unless_healed, action))
 
     def _withdraw(self, replica: Replica, record: TermRecord, step: Change) -> None:
@@ -187,7 +188,7 @@ class TermRunner(StepRunner):
         self.tally["withdrawals"] += 1
         signer = self.world.signatures.signer(replica.node_id)
         self._submit(replica, withdraw(record, signer, self._last_approval_s[replica.number]), step)
-        self._before_healing(step.regret, partial(self._replay_approvals, record))
+        self._later(step.regret, partial(self._replay_approvals, record))
 
     def _replay_approvals(self, record: TermRecord) -> None:
         """Send all approvals of the record, including withdrawn ones, to the running replicas."""
