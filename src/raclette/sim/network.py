@@ -113,6 +113,7 @@ class Link:
         "counter",
         "delay",
         "drawn",
+        "handicap",
         "key",
         "last_arrival",
         "last_begin",
@@ -128,6 +129,7 @@ class Link:
     def __init__(self, key: int, where: int, rates: tuple[int, int, int]) -> None:
         self.key = key  # the seed of its draws
         self.where = where  # the kernel's sort key of its arrivals
+        self.handicap = 1  # see `Network.shape`
         self.rates = rates  # bits per second of (link, sender's port, receiver's port); 0 sets no limit
         self.drawn = -1  # the index of the draw that gave `delay`; -1 before the first
         self.delay = 0
@@ -247,10 +249,28 @@ class Network:
         for peer in tuple(self._maybe_busy_peers.get(node, ())):
             out, back = self.link(node, peer), self.link(peer, node)
             if out.is_busy(now) or back.is_busy(now):
-                peers.add(peer)
+                if back.handicap == 1 or not self._is_starved(back, node):
+                    peers.add(peer)
             elif not (out.queued or back.queued):
                 self._maybe_busy_peers[node].remove(peer)
         return peers
+
+    def _is_starved(self, link: Link, receiver: int) -> bool:
+        """Return whether other senders leave this link so little of the port that the receiver takes it for silent."""
+        others = (self.link(peer, receiver) for peer in self._maybe_busy_peers[receiver])
+        rivals = sum(other.handicap < link.handicap and other.unreceived > BUSY_BYTES for other in others)
+        _, _, download = link.rates
+        return rivals > 0 and download // (1 + rivals * link.handicap) < 8 * BUSY_BYTES
+
+    def shape(self, sender: int, receiver: int, upload: int, download: int, handicap: int = 1) -> None:
+        """Set one link's rates (bit/s), and give it 1 / `handicap` of a fair share of the port, as TCP may."""
+        link = self.link(sender, receiver)
+        link.rates, link.handicap = (min(upload, download), upload, download), handicap
+
+    def keep_busy(self, sender: int, receiver: int, until: int) -> None:
+        """Make a link count as busy, as a peer can by sending a frame very slowly."""
+        self.link(sender, receiver).busy_until = until
+        self._mark_maybe_busy(sender, receiver)
 
     def _mark_maybe_busy(self, sender: int, receiver: int) -> None:
         self._maybe_busy_peers[sender].add(receiver)
@@ -457,7 +477,7 @@ class Network:
             self._kernel.schedule(due, link.where, number, content, self._arrive, frame)
             return
         link.unreceived += len(payload) + FRAME_OVERHEAD_BYTES
-        self._downlinks[receiver].port.add(begin, Transfer(sender, port_ns, due, frame))
+        self._downlinks[receiver].port.add(begin, Transfer(sender, port_ns, due, frame, link.handicap))
         self._kernel.schedule(due, link.where, number, content, self._drain_downlink, receiver)
 
     def _drain_downlink(self, node: int) -> None:

@@ -26,9 +26,10 @@ PAUSE_SHIFT = 7
 class Transfer(Generic[T]):
     """One frame at a `FairPort`: `left` is the port time that it still needs, `due` its arrival on an idle path."""
 
-    __slots__ = ("due", "item", "left", "sender")
+    __slots__ = ("due", "handicap", "item", "left", "sender")
 
-    def __init__(self, sender: int, length: int, due: int, item: T) -> None:
+    def __init__(self, sender: int, length: int, due: int, item: T, handicap: int = 1) -> None:
+        self.handicap = handicap  # beside other senders, it gets 1 / handicap of a fair share
         self.sender = sender
         self.left = length
         self.due = due
@@ -81,8 +82,8 @@ class FairPort(Generic[T]):
                 else:
                     transfer.left, clock = clock - until, until
                 # Virtual time follows the transfer in service, and reaches its tag when it finishes.
-                if tag - transfer.left > virtual_time:
-                    virtual_time = tag - transfer.left
+                if (reached := tag - transfer.left * transfer.handicap) > virtual_time:
+                    virtual_time = reached
             if clock < until:
                 clock = until
             if not has_arrival:
@@ -92,7 +93,7 @@ class FairPort(Generic[T]):
             last_tag = self._last_tag_by_sender.get(transfer.sender, 0)
             tag = self._last_tag_by_sender[transfer.sender] = (
                 last_tag if last_tag > virtual_time else virtual_time
-            ) + transfer.left
+            ) + transfer.left * transfer.handicap
             heappush(at_port, (tag, sequence, transfer))
 
     def late_finish(self, now: int) -> int | None:

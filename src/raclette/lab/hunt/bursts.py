@@ -3,7 +3,8 @@
 Nodes can be correct and still waste bandwidth, for example by sending a transaction twice. This module exposes that
 with a *burst*: many large transactions at validators with slow uplinks. Like each *tactic* (kind of randomised test),
 it draws a *schedule*, the input of one run, from a seed and plays it. `draw_schedule`, `read_schedule` and `play` also
-serve the other fault-free runs, those of the package `healthy`, which get most seeds.
+serve the other fault-free runs, those of the package `healthy`, which get most seeds, and the catch-ups of
+`body_downloads`.
 
 A node's *share* is the bytes needed to send its clients' transactions to every other node. With 4 nodes and 1 MB at
 each, it is 3 MB, which takes 24 s at 1 Mbit/s. The invariant `efficiency` requires that:
@@ -18,6 +19,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from raclette.lab.hunt.body_downloads import DownloadSchedule, draw_download, play_download
 from raclette.lab.hunt.healthy.run_schedule import play_healthy
 from raclette.lab.hunt.healthy.schedule import HealthySchedule, draw_healthy
 from raclette.lab.hunt.ledger_seeds import ledger_of_seed
@@ -101,21 +103,30 @@ def has_bursts(protocol: str) -> bool:
 
 
 def draw_schedule(protocol: str, seed: int) -> Schedule:
-    """Draw a healthy run, or for a third of the seeds of a protocol with certificates, a burst over slow uplinks."""
+    """Draw a healthy run, or for a third of the seeds of a protocol with certificates, a burst or a catch-up."""
+    random = Random(seed, _STREAM_KIND)
     # Some seeds prescribe a ledger, whereas a burst always runs on `evm`.
-    has_slow_uplinks = has_bursts(protocol) and not ledger_of_seed(seed) and Random(seed, _STREAM_KIND).chance(1, 3)
-    return draw_burst(protocol, seed) if has_slow_uplinks else draw_healthy(protocol, seed)
+    has_slow_uplinks = has_bursts(protocol) and not ledger_of_seed(seed) and random.chance(1, 3)
+    if not has_slow_uplinks:
+        return draw_healthy(protocol, seed)
+    return draw_download(protocol, seed) if random.chance(1, 3) else draw_burst(protocol, seed)
 
 
 def read_schedule(protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
-    """Read either kind of schedule from JSON. Raises ConfigError."""
+    """Read any kind of schedule from JSON. Raises ConfigError."""
+    if isinstance(values, Mapping) and "sources" in values:
+        return DownloadSchedule.from_json(protocol, values, path)
     # Only a healthy schedule has the field "episodes".
     kind = HealthySchedule if isinstance(values, Mapping) and "episodes" in values else BurstSchedule
     return kind.from_json(protocol, values, path)
 
 
-def play(schedule: BurstSchedule | HealthySchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run either kind of schedule. `tactic` labels the outcome, and `sink` receives the simulation's trace."""
+def play(
+    schedule: BurstSchedule | HealthySchedule | DownloadSchedule, tactic: str, sink: Sink | None = None
+) -> Outcome:
+    """Run any kind of schedule. `tactic` labels the outcome, and `sink` receives the simulation's trace."""
+    if isinstance(schedule, DownloadSchedule):
+        return play_download(schedule, tactic, sink)
     if isinstance(schedule, HealthySchedule):
         return play_healthy(schedule, tactic, sink)
     return play_burst(schedule, tactic, sink)
