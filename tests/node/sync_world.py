@@ -48,6 +48,7 @@ def extend(parent: Header, count: int, *, salt: bytes = b"", transactions: int =
             number=number,
             timestamp=number,
             transactions_root=ordered_root(raws),
+            gas_used=60_000 if raws else 0,
             extra_data=salt,
             difficulty=work,
         )

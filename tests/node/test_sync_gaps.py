@@ -150,7 +150,7 @@ def chain_with_gap(protocol: str, limits: SyncLimits = SMALL) -> tuple[TermClust
 @pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["pbft", "simplex", "hotstuff", "mysticeti"])
 def test_new_node_syncs_a_stored_gap_and_finalises_its_deep_blocks_at_once(protocol: str) -> None:
-    cluster, headers = chain_with_gap(protocol)
+    cluster, headers = chain_with_gap(protocol, replace(SMALL, bodies_per_request=1))  # to see each import
     chain, waiting = cluster.start(1).node(1).chain, []
 
     def is_level() -> bool:

@@ -3,14 +3,15 @@
 from collections import defaultdict
 
 import pytest
+from further_seeds import further
 from sync_world import GENESIS, World
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.chain.roots import ordered_root
-from raclette.node.sync import ANSWER_BYTES_MAX, Bodies, GetBodies, SyncLimits, serve_bodies
-from raclette.node.sync.header_download import HeaderDownload
-from raclette.node.sync.requests import Requests
+from raclette.lab.hunt.body_downloads import DownloadSchedule, Source, draw_download, play_download
+from raclette.lab.hunt.bursts import read_schedule
+from raclette.node.sync import ANSWER_BYTES_MAX, GetBodies, serve_bodies
 from raclette.primitives.units import SECOND
 
 STEPS_PER_SECOND = 10
@@ -78,16 +79,16 @@ class SharedLink(World):
 @pytest.mark.parametrize(("count", "size"), [(12, 500_000), (20, 250_000), (10, 2_000_000), (40, 300_000)])
 @pytest.mark.parametrize("shares", [(1, 1, 1, 1), (1, 3, 1, 1), (2, 1, 1, 1, 1)])
 @pytest.mark.parametrize(("kbits", "busy_max"), [(570, None), (1_000, None), (600, 1)])
-def test_bodies_that_share_the_nodes_link_are_downloaded_once(count, size, shares, kbits, busy_max):
+def test_bodies_that_share_the_nodes_link_are_seldom_downloaded_twice(count, size, shares, kbits, busy_max):
     world = SharedLink(history(count, size), kbits, shares, busy_max)
     world.seconds_to_sync()
-    assert world.requested_bytes == count * size
+    assert world.requested_bytes <= 1.3 * count * size + ANSWER_BYTES_MAX
 
 
-@pytest.mark.parametrize(("liars", "seconds"), [(1, 30), (2, 60), (4, 120), (7, 120)])
-def test_busy_links_that_bring_no_bodies_delay_sync_for_a_bounded_time(liars, seconds):
+@pytest.mark.parametrize("liars", [1, 2, 4, 7, 12])
+def test_busy_links_that_bring_no_bodies_delay_sync_for_a_bounded_time(liars):
     world = SharedLink(history(8 * liars, 100), 100_000, (0,) * liars + (1,))
-    assert seconds <= world.seconds_to_sync() < seconds + 3
+    assert world.seconds_to_sync() < 2 + liars
 
 
 def test_silent_peer_is_overtaken_as_soon_as_no_other_bodies_arrive():
@@ -96,14 +97,8 @@ def test_silent_peer_is_overtaken_as_soon_as_no_other_bodies_arrive():
     assert world.seconds_to_sync() < 16 + 2
 
 
-@pytest.mark.parametrize(("liars", "groups"), [(8, 2), (12, 3)])
-def test_further_groups_of_liars_get_no_new_allowance(liars, groups):
-    world = SharedLink(history(32, 100), 100_000, (0,) * liars + (1,))
-    assert world.seconds_to_sync() < 122 + 31 * (groups - 1) + 1
-
-
 def growing_world(liars, first):
-    """Return a world whose liars withhold the `first` blocks, while an honest peer's later blocks keep the lag low."""
+    """Return a world whose liars withhold the `first` blocks, while an honest peer's later blocks arrive."""
     blocks = first + history(200, 400_000, first[-1].header)
     world = SharedLink(first, 5_000, (0,) * liars + (1,))
     honest = bytes([liars])
@@ -127,75 +122,37 @@ def seconds_until(world, height):
 
 
 @pytest.mark.parametrize("liars", [1, 2, 3])
-def test_other_bodies_excuse_a_withheld_block_only_once(liars):
-    assert 240 <= seconds_until(growing_world(liars, history(1, 400_000)), 1) - 31 * (liars - 1) < 242
+def test_other_bodies_do_not_excuse_a_withheld_block(liars):
+    assert seconds_until(growing_world(liars, history(1, 400_000)), 1) < 7 + 2 * liars
 
 
-def test_liar_that_leaves_in_time_passes_no_new_excuse_to_the_next():
-    world = growing_world(2, history(1, 400_000))
-    world.later(200 * SECOND, lambda: world.sync.down(world.now, bytes([0])))
-    assert 240 <= seconds_until(world, 1) < 242
+def test_answer_that_waits_at_this_node_is_not_requested_again():
+    world = SharedLink(history(8, 100), 100_000, (0, 1))
+    world._fire = lambda name: world.sync.fired(world.now, name, {bytes([0])}, ())
+    assert 30 <= world.seconds_to_sync() < 33
 
 
-@pytest.mark.parametrize(("size", "sent"), [(100, 0), (1_100_000, 1)], ids=["small", "skips-a-block"])
-def test_partial_answer_of_a_liar_passes_no_new_excuse_to_the_next(size, sent):
-    first = history(2, size)
-    world = growing_world(2, first)
-
-    def answer_in_part():
-        _, answer = world._answers[bytes([0])].pop()
-        items = ((first[sent].hash, first[sent].transactions),)
-        return world.sync.bodies(world.now, bytes([0]), Bodies(answer.request, items))
-
-    world.later(200 * SECOND, answer_in_part)
-    assert 240 <= seconds_until(world, 2) < 245
+FAST, SLOW = Source(100_000), Source(128)
 
 
-def test_lag_of_an_earlier_download_is_forgotten():
-    first = history(1, 2_000_000)
-    world = SharedLink(first, 50, (1,))
-    world.seconds_to_sync()
-    world.step_bytes *= 12
-    world.shares |= dict.fromkeys((b"a", b"b", b"c"), 1)
-    world.offer(first + history(12, 500_000, first[0].header))
-    world.seconds_to_sync()
-    assert world.requested_bytes == 8_000_000
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("sources", "own", "seconds"),
+    [
+        ((SLOW, SLOW, FAST, FAST), 100_000, 3),
+        ((FAST, Source(100_000, 10), Source(100_000, 3), FAST), 600, 60),
+        ((Source(100_000, answers=2, feigns=True), Source(100_000, answers=0), FAST), 20_000, 5),
+    ],
+)
+def test_whole_node_catches_up_as_fast_as_its_best_peer_allows(sources, own, seconds):
+    schedule = DownloadSchedule("pbft", 1, sources, (100_000,) * 40, own)
+    outcome = play_download(read_schedule("pbft", schedule.to_json(), "schedule"), "bursts")
+    assert outcome.breaches == ()
+    assert outcome.happened["catch-up-ms"] < 1_000 * seconds
 
 
-@pytest.fixture
-def requests():
-    """Two open requests, to peers that are named after what they are asked for."""
-    requests = Requests(SyncLimits())
-    for peer in (b"bodies", b"headers"):
-        requests.link(peer)
-    requests.open(0, b"bodies", None, (bytes(32),))
-    requests.open(0, b"headers", HeaderDownload(b"headers"), ())
-    return requests
-
-
-@pytest.mark.parametrize(("busy", "overtaken"), [(b"bodies", b"headers"), (b"headers", b"bodies")])
-def test_requests_for_headers_neither_get_nor_give_an_excuse(requests, busy, overtaken):
-    for _ in range(2):
-        requests.tick(0, (), {busy})
-    assert [request.peer for request in requests.overtake(0, lambda _: True)] == [overtaken]
-
-
-def test_lag_counts_only_busy_ticks_and_even_small_answers_of_the_asked_peers(requests):
-    for moving in ((), {b"bodies"}):
-        requests.tick(0, (), moving)
-    requests.count_new_bodies(b"headers", ANSWER_BYTES_MAX)
-    requests.count_new_bodies(b"bodies", ANSWER_BYTES_MAX // 1_024)
-    assert requests.lag == SECOND // 2 - 30 * SECOND // 1_024
-
-
-@pytest.mark.parametrize(("seconds", "overtaken"), [(2, []), (120, [b"next"])])
-def test_answer_to_a_recently_overtaken_request_also_fills_the_link(requests, seconds, overtaken):
-    for _ in range(2):
-        requests.tick(SECOND, ())
-    assert len(requests.overtake(SECOND, lambda _: True)) == 2
-    now = seconds * SECOND
-    requests.link(b"next")
-    requests.open(now, b"next", None, (bytes(32),))
-    for _ in range(2):
-        requests.tick(now, (), {b"bodies"})
-    assert [request.peer for request in requests.overtake(now, lambda _: True)] == overtaken
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [*range(8), *further(*range(8, 420))])
+def test_drawn_catch_up_keeps_its_bounds(seed):
+    protocol = ("pbft", "simplex", "hotstuff", "mysticeti")[seed % 4]
+    assert play_download(draw_download(protocol, seed), "bursts").breaches == ()

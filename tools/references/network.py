@@ -46,7 +46,6 @@ from raclette.node.consensus import block_reassembly
 from raclette.node.host import Lane
 from raclette.node.peers import pulls
 from raclette.node.sync import (
-    ANSWER_BYTES_MAX,
     BODIES_PER_REQUEST_MAX,
     HEADERS_PER_REQUEST_MAX,
     LOCATOR_MAX,
@@ -55,7 +54,8 @@ from raclette.node.sync import (
     SyncLimits,
 )
 from raclette.node.sync.machine import AWAITED_MAX
-from raclette.node.sync.requests import MOVING_TIME_MAX, SHARING_PEERS_MAX
+from raclette.node.sync.peers import ANSWER_TIME
+from raclette.node.sync.requests import MOVING_TIME_MAX
 from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.slow_links import SLOWEST_BYTES_PER_SECOND, time_to_carry
 from raclette.primitives.units import KIBIBYTE, MILLISECOND, SECOND
@@ -242,9 +242,6 @@ def _order() -> str:
 
 def _slow_links() -> str:
     rate, window = SLOWEST_BYTES_PER_SECOND * 8 // 1_000, pulls.WINDOW_BYTES >> 10
-    answer_s = SyncLimits().unheard_ticks * SyncLimits().tick // SECOND
-    overdue_s = answer_s * SHARING_PEERS_MAX * SyncLimits().requests_per_peer
-    sync_rate = round(ANSWER_BYTES_MAX * 8 // 1_000 // answer_s, -1)
     return f"""## Slow links
 
 A deadline measures silence, not duration, and nothing is requested again while its answer is arriving, within the
@@ -256,19 +253,11 @@ for that byte, and at most for {BUSY_SILENCE // SECOND} s. In the simulator, a l
 wait or travel for more than {BUSY_NS // MILLISECOND} ms. TLS shows arriving bytes only in records of 16 KiB, so a
 slow link may count as busy only after some seconds, and a request may be repeated meanwhile.
 
-The answers of all peers share the receiver's own link, which can starve a connection until it looks silent. So while
-the link of any peer that is asked for bodies is busy, sync judges all requests for bodies together. Their *lag* is the
-time by which new bodies have fallen behind {sync_rate} kbit/s, or one full answer in {answer_s} s. The requests wait
-until the lag reaches {answer_s} s for each asked peer, counting at most {SHARING_PEERS_MAX} peers. A replaced peer
-counts as asked until it answers, or its request is {answer_s * SHARING_PEERS_MAX} s old. Sync forgets the lag when no
-checked header waits for import. A receiver with a slower link, or with more peers answering over a slow one, may still
-download some bodies more than once.
-
-The price is that a slow or silent peer is replaced later, and imports pause meanwhile. One peer that keeps its link
-busy extends the wait for silent peers too, and other bodies can keep the lag low while a peer withholds one. So the lag
-excuses a body only for {overdue_s} s after its first request, whichever peers are asked. If new bodies fill at least
-half of an answer, this time begins anew for the later blocks that did not fit. An honest answer is smaller if
-a large body follows small ones, so a download of such blocks that outlasts this time may repeat some bodies too.
+Sync asks a peer for the bodies that it would send in {ANSWER_TIME // SECOND} s, judging by their gas and its last
+answer. It repeats a request only at an idle peer that would have answered twice by now; one of unknown speed gets it
+at the bound below. Answers share the receiver's link, which can starve a connection, so no request for bodies
+expires while any link is busy. A peer's speed is unknown until it has sent a body, so with fewer missing blocks than
+peers, a slow peer can hold one until that bound.
 
 A node *offers* a transaction by an `IHAVE` with its size, instead of pushing it, if the transaction has more than
 {pulls.LARGE_BYTES:,} bytes, if the link is busy, or after {window} KiB in one batch. The receiver requests it from one
@@ -306,11 +295,7 @@ def _waits() -> str:
     announced = (gossip.graft_extensions + 1) * gossip.graft_delay
     block, others = s(block_reassembly.MOVING_MAX * answer), s(block_reassembly.UNHEARD_MAX * answer)
     overtaken = sync.unheard_ticks * sync.tick
-    alone = f"{s(overtaken + MOVING_TIME_MAX + sync.deadline)} at first without a faster peer"
-    synced = f"{s(overtaken)}; {alone}"
-    overdue = s(overtaken * SHARING_PEERS_MAX * sync.requests_per_peer)
-    lagged = f"{s(overtaken)} to {overdue}, by the lag; {alone}"
-    starved = f"{s(sync.deadline)} at first; as from a busy peer while any asked peer is busy"
+    synced = f"{s(overtaken)}; {s(overtaken + MOVING_TIME_MAX + sync.deadline)} at first without a faster peer"
     answered = f"{others}; {block} if all holders are asked and busy"
     awaited = f"{s(overtaken)}, at a node that lacks at most {AWAITED_MAX} blocks"
     cut, file = s(TransportLimits().silence_timeout), f"{SILENCE_SECONDS:g} s"
@@ -321,8 +306,7 @@ def _waits() -> str:
         ("a block's offered transactions", s(answer), f"{block} if all its holders are busy", "its holders are asked"),
         ("`BlockTransactions`", f"{s(answer)} at first", answered, "the next holder is asked"),
         ("a validator's block that sync needs too", "", awaited, "sync requests its body"),
-        ("`Headers`", f"{s(sync.deadline)} at first", synced, "another peer is asked"),
-        ("`Bodies`", starved, lagged, "another peer is asked"),
+        ("`Headers`, `Bodies`", f"{s(sync.deadline)} at first", synced, "another peer is asked"),
         ("room in a full send buffer", cut, f"{cut} for about 100 KiB", "the link is cut (`not-reading`)"),
         ("a genesis file or snapshot", file, f"{file} behind {file_rate:,} bytes a second", "the download fails"),
     )

@@ -312,7 +312,11 @@ class DownloadScheduler:
         if self._is_stored_or_queued(download.target) or (download.ended and download.deep):
             self.fetches.pop(download.target, None)
         elif useful and not download.ended and download.taken < self._limits.fetch_headers_max:
-            self._continue(now, download)
+            if download.queued or download.held or len(self._queue) <= self._limits.fetch_gap:
+                self._continue(now, download)
+            else:  # another download is ahead on this branch, and to follow it would fetch all its headers again
+                del self.fetches[download.target]
+                self._defer(download.owner, download.target)
         else:
             if download.lost:
                 # The peer's branch leaves ours below our final block, and the peer will stay on it for a while.
@@ -371,7 +375,7 @@ class DownloadScheduler:
             locator = (self._chain.finalized.hash,)
         download.paused = False
         # `open` registers the request and its deadline. `hashes` is only for requests of bodies.
-        download.request = request_id = self._requests.open(now, download.peer, download, hashes=(), locator=locator)
+        download.request = request_id = self._requests.open(now, download.peer, download, hashes={}, locator=locator)
         count = min(self._requests.peers[download.peer].header_batch, self._limits.headers_per_request)
         if download.target and not download.taken:
             # A short first answer suffices for a target near our head. For a distant one, more headers would only

@@ -20,7 +20,7 @@ With the defaults, an unanswered request has this timeline:
 - Otherwise the request expires after 4 s (`deadline`), and its peer *rests*: gets no new work (`backoff_first`).
 - Both clocks stop for up to 30 s (`unheard_ticks`) while the answer may be on its way: the peer's link is busy, or its
   messages wait for this node to verify them. A busy link delays expiry further, up to `requests.MOVING_TIME_MAX`.
-- A request for bodies also waits while other bodies may be filling this node's own link; `requests` has the rule.
+- For bodies, the faster peer must be idle and would have answered twice by now. Then a busy link is no excuse.
 """
 
 from dataclasses import dataclass
@@ -50,7 +50,8 @@ class SyncLimits:
     # that is already arriving outside sync. If too low, an overloaded node blames honest peers.
     unheard_ticks: int = 60
     # An answer with headers is slow if we handle it more than this long after the request. Requests to that peer then
-    # stop growing towards `headers_per_request`, and another peer may take over the main download.
+    # stop growing towards `headers_per_request`, and another peer may take over the main download. No request for
+    # bodies is taken from a busy link sooner.
     slow: Nanoseconds = 1 * SECOND
     # A peer's rest after a failure, such as an expired request. Each further failure in a row doubles the rest.
     backoff_first: Nanoseconds = 1 * SECOND

@@ -26,7 +26,7 @@ order. It ends with `_finish_event`, which starts whatever the event has made po
 `mark` labels a rare branch that randomised tests must reach.
 """
 
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Collection, Container, Sequence
 
 from raclette.chain.block import Block
 from raclette.chain.roots import ordered_root
@@ -36,7 +36,7 @@ from raclette.node.sync.download_scheduler import DEFERRED_TIMER, DownloadSchedu
 from raclette.node.sync.effects import Ask, Import, Penalise
 from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
 from raclette.node.sync.limits import SyncLimits
-from raclette.node.sync.messages import ANSWER_BYTES_MAX, HEADERS_PER_REQUEST_MAX, Bodies, GetBodies, Headers
+from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, Bodies, GetBodies, Headers
 from raclette.node.sync.peers import SyncPeer
 from raclette.node.sync.queue import BlockQueue, State, Wanted, as_block
 from raclette.node.sync.requests import TICK_TIMER, Effects, Request, Requests
@@ -313,10 +313,10 @@ class Sync:
         request = self._requests.answered(answer.request, peer, bodies=True)
         if request is None:
             return self._finish_event(now)
-        missing = dict.fromkeys(request.hashes)
+        missing = dict(request.hashes)
         sync_peer = self._peers[peer]
         # `delivered` includes bodies that we no longer need; `is_useful` feeds `useful_answers`.
-        delivered, new_bytes, highest_new, is_useful = 0, 0, 0, False
+        delivered, is_useful = 0, False
         for block_hash, body in answer.items:
             wanted = self._queue.get(block_hash)
             if block_hash not in missing:
@@ -334,25 +334,15 @@ class Sync:
                 break
             self._queue.fill(block_hash, body)
             delivered += 1
-            new_bytes += sum(map(len, body))
-            highest_new = max(highest_new, wanted.header.number)
             is_useful = is_useful or wanted.proven or bool(wanted.certificate) or not self._engine().needs_certificate
             self._import_ready(wanted.header.parent_hash)
         self.useful_answers += is_useful
-        self._requests.count_new_bodies(peer, new_bytes)
-        # Later bodies that did not fit into a large answer were not withheld, so their wait begins anew. A small
-        # answer, or one that skips a block, would let a liar renew the wait for the block that holds up imports.
-        if 2 * new_bytes >= ANSWER_BYTES_MAX:
-            for left_over in map(self._queue.get, missing):
-                if left_over is not None and left_over.header.number > highest_new:
-                    left_over.first_asked = None
         if not request.late:
             # Requeue the missing bodies. If some came, the rest just did not fit. If none came, the peer lacks them,
             # and is noted as having refused them.
             self._queue.put_back(tuple(missing), refused_by=None if delivered else peer)
         if delivered:
-            sync_peer.delivered()
-            sync_peer.adapt_body_batch(delivered, whole=not missing)
+            sync_peer.note_bodies(sum(request.hashes.values()) - sum(missing.values()), now - request.asked)
         elif any(self._must_have(peer, wanted) for wanted in map(self._queue.get, missing) if wanted is not None):
             mark("no-bodies")
             self._out.append(Penalise(peer, "no-bodies"))
@@ -389,7 +379,7 @@ class Sync:
             self._peers[wanted.source].back_off_briefly(now, self.limits)
         return self._finish_event(now)
 
-    def fired(self, now: int, name: str, unheard: Container[bytes] = (), moving: Container[bytes] = ()) -> Effects:
+    def fired(self, now: int, name: str, unheard: Container[bytes] = (), moving: Collection[bytes] = ()) -> Effects:
         """Handle a timer. The peers in `unheard` have frames queued at the gate, and those in `moving` a busy link."""
         if name == RETRY:
             self._retry_at = None
@@ -403,14 +393,19 @@ class Sync:
                 self._import_ready(parent_hash)
         elif name == TICK_TIMER:
             # One tick of the deadlines. Reassign the expired requests, and those that a faster peer can take over.
-            expired = self._requests.tick(now, unheard, moving)
-            for request in (*expired, *self._requests.overtake(now, lambda request: self._has_faster(now, request))):
-                self._queue.put_back(request.hashes, refused_by=request.peer)
-                if request.download is not None:
-                    request.download.request = None
-                    mark("headers-timed-out")
-                    self._downloads.on_timeout(now, request.download)
+            for request in self._requests.tick(now, unheard, moving):
+                self._reassign(now, request)
+            for request in self._requests.overtake(now, lambda request: self._has_faster(now, request, unheard)):
+                self._reassign(now, request)
+                self._ask_bodies(now)  # so that the faster peer no longer counts as idle
         return self._finish_event(now)
+
+    def _reassign(self, now: int, request: Request) -> None:
+        self._queue.put_back(request.hashes, refused_by=request.peer)
+        if request.download is not None:
+            request.download.request = None
+            mark("headers-timed-out")
+            self._downloads.on_timeout(now, request.download)
 
     # End of each event: use free capacity
 
@@ -419,8 +414,6 @@ class Sync:
 
         If given, `changed_peer` is the only peer whose claim has changed, which spares an idle node a scan of all.
         """
-        if self._requests.lag and not len(self._queue):
-            self._requests.lag = 0
         position = self._chain.head.hash, self._chain.finalized.number
         if self._downloads.is_idle(changed_peer if position == self._idle_at else None):
             self._start_height, self._idle_at = None, position
@@ -456,10 +449,9 @@ class Sync:
                 if not self._next_round(now, wanted):
                     return
                 continue
-            hashes = self._queue.ask(peer, min(self._peers[peer].body_batch, self.limits.bodies_per_request))
-            first_asked = self._queue.note_request(hashes, self._requests.ticks)
-            number = self._requests.open(now, peer, download=None, hashes=hashes, first_asked=first_asked)
-            self._out.append(Ask(peer, GetBodies(number, hashes)))
+            hashes = self._queue.ask(peer, self._peers[peer].gas_batch)
+            number = self._requests.open(now, peer, download=None, hashes=hashes)
+            self._out.append(Ask(peer, GetBodies(number, tuple(hashes))))
 
     def _awaits_arrival(self, now: int, wanted: Wanted) -> bool:
         """Return whether to wait for a body that arrives outside sync. The wait is bounded: a peer can feign that."""
@@ -474,7 +466,7 @@ class Sync:
         return True
 
     def _body_peer(self, now: int, wanted: Wanted) -> bytes | None:
-        """Return the least busy peer that may have the body; a slow one only if no other is left."""
+        """Return the least busy, then fastest, peer that may have the body; a slow one only if no other is left."""
         candidates = self._body_sources(now, wanted)
         quick = [peer for peer in candidates if self._peers[peer].slow_until <= now]
         # REP-6: once a peer has refused the body, prefer the `source`, which sent the header. Otherwise each other peer
@@ -482,7 +474,7 @@ class Sync:
         if wanted.refused and wanted.source in quick:
             quick = [wanted.source]
         free = [peer for peer in quick or candidates if not self._peers[peer].is_busy(self.limits)]
-        return min(free, key=lambda peer: self._peers[peer].requests, default=None)
+        return min(free, key=lambda peer: (self._peers[peer].requests, self._peers[peer].answer_ns or 0), default=None)
 
     def _body_sources(self, now: int, wanted: Wanted) -> list[bytes]:
         """Return the available peers that may have the body."""
@@ -499,14 +491,24 @@ class Sync:
         is_decided = self._engine().needs_certificate and (wanted.proven or bool(wanted.certificate))
         return is_decided or peer == wanted.source
 
-    def _has_faster(self, now: int, request: Request) -> bool:
-        """Return whether a peer that was not slow recently can answer this request too."""
+    def _has_faster(self, now: int, request: Request, unheard: Container[bytes]) -> bool:
+        """Return whether another peer, which was not slow recently, should get this request.
+
+        For bodies it must be idle, and so fast that it would have answered twice by now.
+        """
+        has_waited = request.waited >= self.limits.overtake_ticks
         if request.download is not None:
-            candidates = self._downloads.candidate_peers(now, request.download)
-        else:
-            front = next((wanted for one in request.hashes if (wanted := self._queue.get(one)) is not None), None)
-            candidates = [] if front is None else self._body_sources(now, front)
-        return any(peer != request.peer and self._peers[peer].slow_until <= now for peer in candidates)
+            peers = self._downloads.candidate_peers(now, request.download) if has_waited else []
+            return any(self._peers[peer].slow_until <= now for peer in peers)
+        awaited = [one for one in map(self._queue.get, request.hashes) if one is not None and one.state is State.ASKED]
+        age, gas = now - request.asked, sum(request.hashes.values())
+        if not awaited or not (has_waited or (age >= self.limits.slow and request.peer not in unheard)):
+            return False
+        sources = (self._peers[peer] for peer in self._body_sources(now, awaited[0]))
+        idle = [source for source in sources if not source.requests and source.slow_until <= now]
+        if has_waited:  # gas is no longer trusted as a size, and a peer of unknown speed gets its chance
+            return any(age > 2 * (peer.answer_ns or 0) for peer in idle)
+        return any(peer.answer_ns and age > 2 * peer.answer_ns * max(1, gas // peer.answer_gas) for peer in idle)
 
     def _next_round(self, now: int, wanted: Wanted) -> bool:
         """Start a new *round*, in which each peer is asked for the body once; or drop the block after too many rounds.

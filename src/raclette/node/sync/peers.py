@@ -21,10 +21,13 @@ Times are in nanoseconds on the clock of `now`; a time of 0 means no wait.
 from typing import TypeAlias
 
 from raclette.node.sync.limits import SyncLimits
-from raclette.node.sync.messages import BODIES_PER_REQUEST_MAX, HEADERS_PER_REQUEST_MAX
+from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX
+from raclette.primitives.units import SECOND
 
-# First guess of how many bodies fit into an answer.
-BATCH_FIRST = 8
+# A header does not tell its body's size, so gas stands for it. This much is some tens of kilobytes at most.
+GAS_BATCH_MIN = 500_000
+# The time that an answer with bodies should take, and the most by which a request exceeds the peer's last answer.
+ANSWER_TIME, GROWTH_MAX = 2 * SECOND, 4
 # The initial and the smallest batch of headers. Verifying one header's certificate takes about half a millisecond.
 HEADERS_FIRST = 128
 HEADERS_MIN = 16
@@ -44,8 +47,10 @@ class SyncPeer:
     """One linked peer. Sync itself writes `first`, `requests` and `slow_until`, and raises `owed`."""
 
     __slots__ = (
+        "answer_gas",
+        "answer_ns",
         "backoff_end",
-        "body_batch",
+        "body_requests",
         "delivering_towards",
         "doubted",
         "doubted_until",
@@ -99,8 +104,11 @@ class SyncPeer:
         self.slow_until = 0
         # A useful answer shortens `backoff_end`, but not below this time; see `back_off_briefly`.
         self.held_until = 0
-        # Bodies and headers asked for at once: more while answers come whole and in time, fewer when they do not.
-        self.body_batch = BATCH_FIRST
+        self.body_requests = 0  # those of its open `requests` that ask for bodies
+        # The gas of its last answer with bodies, and the time that this took; None if its speed is unknown.
+        self.answer_gas = GAS_BATCH_MIN
+        self.answer_ns: int | None = None
+        # Headers asked for at once: more while answers come whole and in time, fewer when they do not.
         self.header_batch = HEADERS_FIRST
         # Multiple of the normal deadline that an answer may take: above 1 for a peer that has answered late.
         self.patience = 1
@@ -124,7 +132,12 @@ class SyncPeer:
         self.is_refuted, self.delivering_towards = True, 0
 
     def is_busy(self, limits: SyncLimits) -> bool:
-        """Return whether the peer has its limit of open requests, which is one while its deadline is extended."""
+        """Return whether the peer has its limit of open requests, which is one while its deadline is extended.
+
+        A second request for bodies also needs a quick answer before it.
+        """
+        if self.body_requests and (self.answer_ns is None or self.answer_ns > ANSWER_TIME):
+            return True
         return self.requests >= (limits.requests_per_peer if self.patience == 1 else 1)
 
     def may_have(self, number: int) -> bool:
@@ -188,14 +201,14 @@ class SyncPeer:
         self.refute()
 
     def stalled(self, now: int, limits: SyncLimits) -> None:
-        """Back off and halve the batch sizes after a timeout.
+        """Back off and shrink the batches after a timeout.
 
         A peer that is already backed off is left alone, so that requests which expire together count as one failure.
         """
         if self.backoff_end > now:
             return
         self.failed(now, limits)
-        self.body_batch = max(1, self.body_batch // 2)
+        self.answer_ns = None
         self.header_batch = max(HEADERS_MIN, self.header_batch // 2)
         if self.failures > FAILURES_BEFORE_SILENT:
             self.patience = 1
@@ -226,6 +239,15 @@ class SyncPeer:
         elif count >= self.header_batch:
             self.header_batch = min(2 * self.header_batch, HEADERS_PER_REQUEST_MAX)
 
-    def adapt_body_batch(self, count: int, *, whole: bool) -> None:
-        """Double the body batch if the answer had all requested bodies (`whole`); else use the `count` that came."""
-        self.body_batch = min(2 * self.body_batch, BODIES_PER_REQUEST_MAX) if whole else max(1, count)
+    def note_bodies(self, gas: int, elapsed_ns: int) -> None:
+        """Measure the peer's speed by an answer with bodies. Once it owes nothing, that replaces its mark as slow."""
+        self.answer_gas, self.answer_ns = max(gas, GAS_BATCH_MIN), max(elapsed_ns, 1)
+        self.slow_until = self.slow_until if self.owed else 0
+        self.delivered()
+
+    @property
+    def gas_batch(self) -> int:
+        """The gas of the bodies to request at once: what the peer would send in `ANSWER_TIME`."""
+        if self.answer_ns is None:
+            return GAS_BATCH_MIN
+        return max(GAS_BATCH_MIN, min(GROWTH_MAX * self.answer_gas, self.answer_gas * ANSWER_TIME // self.answer_ns))

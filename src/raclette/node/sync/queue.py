@@ -16,12 +16,13 @@ TERM-n are rules of spec/terms.md.
 """
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterable
 from enum import Enum
 
 from raclette.chain.block import Block
 from raclette.chain.header import EMPTY_ROOT, Header
 from raclette.node.sync.limits import SyncLimits
+from raclette.node.sync.peers import GAS_BATCH_MIN
 
 
 class State(Enum):
@@ -40,7 +41,6 @@ class Wanted:
         "awaited_since",
         "body",
         "certificate",
-        "first_asked",
         "header",
         "in_window",
         "proven",
@@ -67,8 +67,6 @@ class Wanted:
         self.proven = False
         # When (ns) the owner began to delay the request because the body is already arriving outside sync; else None.
         self.awaited_since: int | None = None
-        # The tick (`Requests.ticks`) at which the body was first requested, or None. Asking another peer keeps it.
-        self.first_asked: int | None = None
 
 
 class BlockQueue:
@@ -172,12 +170,12 @@ class BlockQueue:
                 return
             self._to_request.popleft()
 
-    def ask(self, peer: bytes, count: int) -> tuple[bytes, ...]:
-        """Mark as asked, and return, up to `count` hashes from the front that `peer` has not refused."""
-        hashes: list[bytes] = []
+    def ask(self, peer: bytes, gas: int) -> dict[bytes, int]:
+        """Mark as asked the first blocks that `peer` has not refused, up to `gas` or just one; return their gas."""
+        hashes: dict[bytes, int] = {}
         skipped: list[bytes] = []
         # Allow one even in a full window, as `can_request` does. `count` also bounds the search past refused blocks.
-        count = max(1, min(count, self._limits.bodies_ahead_max - self._window_count))
+        count = max(1, min(self._limits.bodies_per_request, self._limits.bodies_ahead_max - self._window_count))
         while self._to_request and len(hashes) < count and len(skipped) < count:
             block_hash = self._to_request.popleft()
             wanted = self._wanted.get(block_hash)
@@ -186,25 +184,20 @@ class BlockQueue:
             if peer in wanted.refused:
                 skipped.append(block_hash)
                 continue
+            cost = wanted.header.gas_used or GAS_BATCH_MIN  # without gas, its size is unknown
+            gas -= cost
+            if hashes and gas < 0:
+                skipped.append(block_hash)
+                break
             wanted.state = State.ASKED
             wanted.in_window = True
-            hashes.append(block_hash)
+            hashes[block_hash] = cost
         self._to_request.extendleft(reversed(skipped))  # they keep their places, for another peer
         self._window_count += len(hashes)
         self._asked_count += len(hashes)
-        return tuple(hashes)
+        return hashes
 
-    def note_request(self, hashes: Sequence[bytes], tick: int) -> int:
-        """Note that these wanted bodies are requested at `tick`; return the earliest `first_asked` among them."""
-        earliest = tick
-        for block_hash in hashes:
-            wanted = self._wanted[block_hash]
-            if wanted.first_asked is None:
-                wanted.first_asked = tick
-            earliest = min(earliest, wanted.first_asked)
-        return earliest
-
-    def put_back(self, hashes: Sequence[bytes], refused_by: bytes | None = None) -> None:
+    def put_back(self, hashes: Iterable[bytes], refused_by: bytes | None = None) -> None:
         """Requeue requested bodies that did not arrive. The peer `refused_by` is not asked for them this round."""
         requeued: list[bytes] = []
         for block_hash in hashes:

@@ -16,18 +16,14 @@ Within limits, no tick counts against a peer that is:
 - *unheard*: messages from it have arrived, but still wait for decoding and verification here;
 - *moving*: its link is busy with a transfer.
 
-Answers may be slow only because they share this node's own link, which can even make a peer look silent. Asking again
-would slow them all. So while a peer that is asked for bodies is moving, all requests for bodies are judged by one
-*lag*. It grows with each tick, and falls by `unheard_ticks` for each full answer's worth of new bodies. The requests
-are *excused* as long as one unfinished answer from each of their peers explains the lag. Other bodies can keep
-the lag low while a peer withholds one, so a request also loses its excuse once it is *overdue*: one of its bodies was
-first requested, from whichever peer, longer ago than all answers that can share the link would take.
+Answers share this node's own link, which can starve a connection until it looks silent. So a request for bodies is
+overtaken only by an idle peer, which suggests spare capacity, and does not expire while any link is busy.
 
 Peers are node ids, and times are in nanoseconds.
 """
 
 from collections import OrderedDict
-from collections.abc import Callable, Container
+from collections.abc import Callable, Collection, Container, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TypeAlias
 
@@ -36,7 +32,6 @@ from raclette.node.host import FRAME_BYTES_MAX
 from raclette.node.sync.effects import Penalise, SyncEffect
 from raclette.node.sync.header_download import HeaderDownload
 from raclette.node.sync.limits import SyncLimits
-from raclette.node.sync.messages import ANSWER_BYTES_MAX
 from raclette.node.sync.peers import SyncPeer
 from raclette.primitives.slow_links import time_to_carry
 
@@ -50,8 +45,6 @@ LATE_MAX = 256
 GONE_MAX = 1_024
 # The longest time (ns) for which a busy link postpones a deadline: what the slowest link needs for the largest frame.
 MOVING_TIME_MAX = time_to_carry(FRAME_BYTES_MAX)
-# The most peers whose unfinished answers explain a lag. This bounds the excuse that liars can earn together.
-SHARING_PEERS_MAX = 4
 
 
 @dataclass(slots=True)
@@ -64,13 +57,12 @@ class Request:
 
     peer: bytes
     download: HeaderDownload | None
-    hashes: tuple[bytes, ...]
+    hashes: Mapping[bytes, int]  # with each body's gas
     locator: tuple[bytes, ...]
     asked: int  # when it was sent (ns)
     patience: int  # its deadline as a multiple of `limits.deadline`; above 1 if the peer has answered late before
     ticks: int  # counts down to expiry
     unheard: int  # its allowance: how many more ticks are ignored if the peer is unheard or moving
-    first_asked: int  # the tick at which one of its bodies was first requested, perhaps from another peer
     waited: int = 0  # counts up to overtaking: all its ticks except those that the allowance covered
     late: bool = False  # it has moved from `Requests._open` to `Requests._late`
     overtaken: bool = False  # why it is late: True if overtaken, False if expired
@@ -94,15 +86,6 @@ class Requests:
         self._owed_by_disconnected: OrderedDict[bytes, int] = OrderedDict()
         self._next_number = 1
         self._tick_scheduled = False
-        self.ticks = 0  # the number of ticks so far
-        # The peers with open or recent late requests for bodies at the last tick, if one of them was moving.
-        self._sharing: set[bytes] = set()
-        # Their lag (ns). Sync clears it only when no block is missing, so that liars cannot take turns to renew it.
-        self.lag = 0
-        # The time (ns) that a full answer may take.
-        self._answer_time = limits.unheard_ticks * limits.tick
-        # The ticks after which a request is overdue: a full answer for each request that the sharing peers can have.
-        self._overdue_ticks = limits.unheard_ticks * SHARING_PEERS_MAX * limits.requests_per_peer
 
     def __len__(self) -> int:
         return len(self._open)
@@ -123,20 +106,21 @@ class Requests:
         now: int,
         peer: bytes,
         download: HeaderDownload | None,
-        hashes: tuple[bytes, ...],
+        hashes: Mapping[bytes, int],
         locator: tuple[bytes, ...] = (),
-        first_asked: int = 0,
     ) -> int:
-        """Register a request and return its number; the caller sends it. `first_asked` matters only for bodies."""
+        """Register a request and return its number; the caller sends it."""
         number = self._next_number
         self._next_number += 1
         state = self.peers[peer]
-        # One tick is added, since the current one is already partly over.
-        ticks = state.patience * (self._limits.deadline // self._limits.tick) + 1
+        ticks = self._limits.deadline // self._limits.tick
+        # `Request.ticks` gets one tick extra, since the current one is already partly over. The last argument is the
+        # allowance, `Request.unheard`.
         self._open[number] = Request(
-            peer, download, hashes, locator, now, state.patience, ticks, self._limits.unheard_ticks, first_asked
+            peer, download, hashes, locator, now, state.patience, state.patience * ticks + 1, self._limits.unheard_ticks
         )
         state.requests += 1  # counts only open requests, while `owed` also counts closed but unanswered ones
+        state.body_requests += bool(hashes)
         state.owed += 1
         self._schedule_tick()
         return number
@@ -173,17 +157,13 @@ class Requests:
             self.close(number)
         return request
 
-    def count_new_bodies(self, peer: bytes, size: int) -> None:
-        """Lower the lag for `size` bytes of checked bodies that were missing, if their peer shares that lag."""
-        if peer in self._sharing:
-            self.lag = max(0, self.lag - size * self._answer_time // ANSWER_BYTES_MAX)
-
     def close(self, number: int) -> None:
         """Remove an open request, which frees its peer for another. What the peer owes does not change."""
         request = self._open.pop(number)
         state = self.peers.get(request.peer)
         if state is not None:  # `unlink` removes the peer before it closes the requests
             state.requests -= 1
+            state.body_requests -= bool(request.hashes)
 
     def drop(self, download: HeaderDownload) -> None:
         """Close the download's open request, if any. `download.request` is its number, or None."""
@@ -191,15 +171,9 @@ class Requests:
             self.close(download.request)
         download.request = None
 
-    def tick(self, now: int, unheard: Container[bytes], moving: Container[bytes] = ()) -> list[Request]:
+    def tick(self, now: int, unheard: Container[bytes], moving: Collection[bytes] = ()) -> list[Request]:
         """Advance deadlines by one tick, except for peers in `unheard` or `moving`; return the expired requests."""
         self._tick_scheduled = False
-        self.ticks += 1
-        # A late answer fills the link too. An old request does not count, since its answer may never come.
-        recent = (late for late in self._late.values() if now - late.asked < self._answer_time * SHARING_PEERS_MAX)
-        asked = {request.peer for request in (*self._open.values(), *recent) if request.hashes}
-        self._sharing = asked if any(peer in moving for peer in asked) else set()
-        self.lag += self._limits.tick if self._sharing else 0
         expired: list[Request] = []
         for number, request in list(self._open.items()):
             is_moving = request.peer in moving
@@ -208,8 +182,8 @@ class Requests:
                 request.unheard -= 1
                 continue
             request.waited += 1
-            # A busy link still postpones the deadline, but `waited` now grows, so the peer counts as slow.
-            if (is_moving or self._is_excused(request)) and request.waited * self._limits.tick <= MOVING_TIME_MAX:
+            # A busy link still postpones the deadline, but `waited` now grows, so the request can be overtaken.
+            if (is_moving or (request.hashes and moving)) and request.waited * self._limits.tick <= MOVING_TIME_MAX:
                 continue
             request.ticks -= 1
             if request.ticks <= 0:
@@ -219,29 +193,24 @@ class Requests:
         self._schedule_tick()
         return expired
 
-    def _is_excused(self, request: Request) -> bool:
-        """Return whether this node's own link may be what delays the bodies of this request."""
-        explained_lag = self._answer_time * min(len(self._sharing), SHARING_PEERS_MAX)
-        is_overdue = self.ticks - request.first_asked >= self._overdue_ticks
-        return bool(request.hashes) and self.lag < explained_lag and not is_overdue
+    def overtake(self, now: int, has_faster: Callable[[Request], bool]) -> Iterator[Request]:
+        """Close and yield each request for which there is a faster peer. The caller sends it again before the next.
 
-    def overtake(self, now: int, has_faster: Callable[[Request], bool]) -> list[Request]:
-        """Close and return the requests that have waited `overtake_ticks` and that a faster peer could answer.
-
-        The caller sends them again; a late answer is still used. Every peer that has kept a request waiting so long
+        A late answer is still used. A peer that is overtaken, or has kept a request waiting for `overtake_ticks`,
         counts as slow for `slow_rest` nanoseconds, in which it is asked only if no faster peer is available.
         """
-        waiting = [(number, sent) for number, sent in self._open.items() if sent.waited >= self._limits.overtake_ticks]
-        for _, request in waiting:
-            self.peers[request.peer].slow_until = now + self._limits.slow_rest
-        overtaken = [(number, sent) for number, sent in waiting if not self._is_excused(sent) and has_faster(sent)]
-        for number, request in overtaken:
-            self.close(number)
-            request.overtaken = True
-            # The reason "stalled" is counted, but does not lower the peer's score.
-            self.out.append(Penalise(request.peer, "stalled"))
-            self._keep_late(number, request)
-        return [request for _, request in overtaken]
+        for request in self._open.values():
+            if request.waited >= self._limits.overtake_ticks:
+                self.peers[request.peer].slow_until = now + self._limits.slow_rest
+        for number, request in list(self._open.items()):
+            if number in self._open and has_faster(request):
+                self.close(number)
+                request.overtaken = True
+                self.peers[request.peer].slow_until = now + self._limits.slow_rest
+                # The reason "stalled" is counted, but does not lower the peer's score.
+                self.out.append(Penalise(request.peer, "stalled"))
+                self._keep_late(number, request)
+                yield request
 
     def _keep_late(self, number: int, request: Request) -> None:
         """Remember a closed request, so that `answered` still finds it."""
@@ -251,7 +220,7 @@ class Requests:
             self._late.popitem(last=False)
 
     def _expire(self, now: int, number: int, request: Request) -> None:
-        """Remember an expired request, back off from its peer, and halve the size of the next requests to it."""
+        """Remember an expired request, back off from its peer, and shrink the next requests to it."""
         self._keep_late(number, request)
         self.out.append(Penalise(request.peer, "stalled"))
         self.peers[request.peer].stalled(now, self._limits)

@@ -53,6 +53,7 @@ def blocks_of(branch: Branch) -> tuple[Block, ...]:
         number=number - (kind == MISNUMBERED),
         timestamp=_FAR_FUTURE_S if kind == EARLY else 0,
         transactions_root=root_of(body),
+        gas_used=60_000 if body else 0,  # so that a first request has eight bodies
         difficulty=_DIFFICULTY.get(kind, 3),
         extra_data=kind.encode(),
         nonce=BORDER if kind == TRUE and number in BORDERS else ZERO_NONCE,

@@ -25,6 +25,7 @@ from raclette.lab.hunt.catching_up.meetings.turn import SyncingNode, Turn
 from raclette.node.sync import GetBodies, GetHeaders
 from raclette.node.sync.download_scheduler import DEFERRED_TIMER
 from raclette.node.sync.header_download import HeaderDownload
+from raclette.node.sync.queue import State
 from raclette.node.sync.requests import TICK_TIMER, Request
 
 
@@ -54,14 +55,15 @@ def _check_bodies(node: SyncingNode, turn: Turn, peer: bytes, ask: GetBodies) ->
     """Check the size and the receiver of a request for bodies."""
     limits, queue = node.sync.limits, node.sync._queue
     wanted = [queue._wanted[block_hash] for block_hash in ask.hashes]
-    # `body_batch` is the peer's own limit of bodies in one request.
-    if not 0 < len(wanted) <= min(limits.bodies_per_request, node.sync._peers[peer].body_batch):
+    exceeds_batch = sum(entry.header.gas_used for entry in wanted) > node.sync._peers[peer].gas_batch
+    if not 0 < len(wanted) <= (1 if exceeds_batch else limits.bodies_per_request):
         yield f"{len(wanted)} bodies are requested at once"
     elif peer not in node.peers_to_ask(wanted[0]):
         yield f"{peer!r} is asked for body {wanted[0].header.number}, but lacks it, rests, is slow or is not next"
     if any(peer in entry.refused or entry.body for entry in wanted):
         yield f"{peer!r} is asked for a body that it has refused, or that is here"
-    if node.is_busy(peer, sent=1):  # not counting the request just sent
+    # Neither this request counts, nor one for headers that the same call has sent after it.
+    if node.is_busy(peer, sent=sum(to == peer and other.request >= ask.request for to, other in turn.sent_requests)):
         yield f"{peer!r} has too many open requests"
     # `_window_count` counts the bodies that are requested or await import, and `_asked_count` only the requested ones.
     # Over the limit of blocks, sync may still wait for one body; over that of bytes, for this request alone.
@@ -131,8 +133,9 @@ def _check_deadline(node: SyncingNode, turn: Turn, request_id: int, request: Req
     # `patience` multiplies the deadline for a peer that has answered late before.
     has_expired = ticks > request.patience * (limits.deadline // limits.tick)
     is_slow = ticks >= limits.overtake_ticks
+    is_old = request.hashes and node.now - request.asked >= limits.slow and peer not in turn.backlogged_peers
     is_marked_expired = request.late and not request.overtaken
-    if has_expired != is_marked_expired or (request.overtaken and not is_slow):
+    if has_expired != is_marked_expired or (request.overtaken and not (is_slow or is_old)):
         yield f"after {ticks} ticks the request to {peer!r} {'is' if request.late else 'is not'} late"
     is_listed_late = request_id in node.sync._requests._late
     if request.late != is_listed_late or (request.late and "stalled" not in turn.penalty_reasons(peer)):
@@ -142,10 +145,21 @@ def _check_deadline(node: SyncingNode, turn: Turn, request_id: int, request: Req
     # Check overtaking only if no other request became late in this tick, since that changes which peers could answer.
     late_count = sum(other.late for other in turn.requests_before.values())
     is_no_other_late = late_count == (1 if request.overtaken else 0)
-    if is_slow and not has_expired and is_no_other_late:
+    if is_slow and not has_expired and is_no_other_late and not (request.hashes and request.overtaken):
         others = _alternative_peers(node, turn, request)
         if others is None:
             return
+        if request.hashes:  # bodies go only to an idle peer; `body_downloads` checks that they do not go too soon
+            is_awaited = all(
+                getattr(turn.queue_before.get(each), "state", None) is State.ASKED for each in request.hashes
+            )
+            others = [
+                other
+                for other in others
+                if is_awaited
+                and not (state := node.sync._peers[other]).requests
+                and node.now - request.asked > 2 * (state.answer_ns or 0)
+            ]
         has_faster_peer = any(not node.is_slow(other) for other in others if other != peer)
         if request.overtaken != has_faster_peer:
             yield f"after {ticks} ticks {peer!r} is overtaken without a faster peer, or the reverse"
@@ -197,7 +211,7 @@ def _check_fetches(node: SyncingNode, turn: Turn) -> Iterator[str]:
             yield "a block is fetched that is here or queued"
     for target, download in turn.fetches_before.items():
         # A `deep` fetch forks far below the head, and may end because its branch is too light.
-        if target not in downloads.fetches and not (
+        if target not in (*downloads.fetches, *downloads.deferred) and not (
             _is_stored_or_queued(node, target) or download.deep or turn.given_up
         ):
             untried = (

@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from raclette.lab.hunt.catching_up.meetings.blocks import HeaderRules, StoredBlocks
 from raclette.node.sync import Ask, Bodies, Headers, Import, Penalise, Sync, SyncEffect
 from raclette.node.sync.header_download import HeaderDownload
-from raclette.node.sync.peers import SyncPeer
+from raclette.node.sync.peers import ANSWER_TIME, SyncPeer
 from raclette.node.sync.queue import Wanted
 
 
@@ -113,6 +113,8 @@ class SyncingNode:
     def is_busy(self, peer: bytes, sent: int = 0) -> bool:
         """Return whether the peer has its limit of open requests, not counting `sent` that this turn has made."""
         peer_state = self.sync._peers[peer]
+        if peer_state.body_requests > min(sent, 1) and not 0 < (peer_state.answer_ns or 0) <= ANSWER_TIME:
+            return True
         # `patience` multiplies the deadline of a peer that has answered late. Such a peer gets one request at a time.
         requests_max = self.sync.limits.requests_per_peer if peer_state.patience == 1 else 1
         return peer_state.requests - sent >= requests_max
