@@ -235,3 +235,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot reach its tracker"
           description: "See `raclette docs health-rules#health-states`."
+      - alert: RacletteInDoubt
+        expr: raclette_condition{name="in-doubt"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} warns its users that it may be behind"
+          description: "See `raclette docs health-rules#health-states`."

@@ -15,7 +15,7 @@ from raclette.chain.genesis import Genesis, even_alloc
 from raclette.live import health_monitor
 from raclette.live.host import LiveHost
 from raclette.live.metrics import HostCollector
-from raclette.node.health.condition_rules import RULES
+from raclette.node.health.condition_rules import RULES, is_late_only_by_own_clock
 from raclette.node.health.conditions import Facts, Fork
 from raclette.node.node import Node, NodeConfig
 from raclette.node.view import HeightEvidence, NodeView
@@ -75,6 +75,7 @@ WRONG: dict[str, dict[str, Any]] = {
     "too-far-behind": {"offered": 10**6, "highest": 10**6},
     "unproven": {"unproven": 7},
     "no-tracker": {"tracker": "connection refused"},
+    "in-doubt": {"doubt": "too few validators have recently confirmed its last block"},
 }
 
 
@@ -257,3 +258,10 @@ def test_idle_node_probes_its_disk_and_counts_only_votes_that_have_left(monkeypa
 
     monkeypatch.setattr(health_monitor, "PROBE_SECONDS", 0)
     uvloop.run(story())
+
+
+def test_late_block_proves_a_halt_unless_only_an_unchecked_clock_says_so() -> None:
+    late = replace(HEALTHY, late_by_clock=60 * SECOND, clock_offset=None)
+    assert is_late_only_by_own_clock(late)
+    for evidence in ({"clock_offset": 0}, {"waits": True}, {"reach": 2}, {"late_by_clock": None}):
+        assert not is_late_only_by_own_clock(replace(late, **evidence))

@@ -178,3 +178,17 @@ def test_halted_chain_has_no_lag_and_a_lone_validator_of_four_only_a_doubt():
         found = watch.look(cluster.node(0).view.height_evidence(), isolated, awaits_peers=False)
         assert found[:4] == (0, 1, 1, doubt)
         assert Horizon.from_json(found.to_json()) == found
+
+
+def test_node_doubts_if_a_validator_stays_in_a_later_term_and_no_block_comes():
+    watch = LagWatch()
+
+    def doubt(seconds, head, is_outrun=True):
+        evidence = HeightEvidence(
+            0, head, head, head, head, is_indispensable=True, now=seconds * 10**9, is_outrun=is_outrun
+        )
+        return watch.look(evidence, (), awaits_peers=False).doubt
+
+    assert [doubt(0, 7), doubt(4, 7), doubt(8, 8), doubt(12, 8)] == [""] * 4
+    assert "reset" in doubt(13, 8)
+    assert doubt(14, 8, is_outrun=False) == ""

@@ -29,7 +29,7 @@ from raclette.live.folder_metadata import FolderMetadata, read_metadata, write_m
 from raclette.live.logs import Logger
 from raclette.live.transport.controls import DETAIL_CHARS_MAX, printable
 from raclette.live.transport.tls_transport import TlsTransport
-from raclette.node.health.condition_rules import RULES, explain_isolation
+from raclette.node.health.condition_rules import RULES, explain_isolation, is_late_only_by_own_clock
 from raclette.node.health.conditions import JOINING, Conditions, Facts, LeaderChanges, Unreached
 from raclette.node.health.lag_watch import LagWatch
 from raclette.node.horizon import Horizon
@@ -124,9 +124,12 @@ class HealthMonitor:
 
     def info(self) -> dict[str, Any]:
         """Return the health state and all active conditions, most severe first, JSON-able."""
+        conditions = {condition.name: condition.to_json() for condition in self.conditions.standing}
+        if "no-quorum" in conditions and is_late_only_by_own_clock(self.facts):
+            conditions["no-quorum"]["by_own_clock"] = True
         return {
             "condition": self.conditions.word,
-            "conditions": [condition.to_json() for condition in self.conditions.standing],
+            "conditions": list(conditions.values()),
             "ready": self.conditions.is_ready,
         }
 
@@ -158,7 +161,9 @@ class HealthMonitor:
         if before.now:  # the first snapshot has none to compare with
             self._count_view_changes(before.turn, self.facts.turn)
         self._update_conditions()
-        self.horizon()  # updates `_chain_lag`, also while no client asks
+        # This updates `_chain_lag` while no client asks. The doubt depends on the conditions, so they see it next time.
+        horizon = self.horizon()
+        self.facts = replace(self.facts, doubt="" if horizon is None else horizon.doubt)
         self.save_metadata()
         # `probe` syncs the database of an idle node. Without a stamper, that sync would have nothing to write.
         if self._stamper is not None:
@@ -260,6 +265,7 @@ class HealthMonitor:
         return replace(
             facts,
             now=now,
+            doubt=self.facts.doubt,
             peers_expected=facts.peers + missing,
             # Without a current obstacle, missing peers are explained by the end of the last link.
             refusals=_most_frequent(obstacles.values()) or _most_frequent([self.disconnect_reason] if missing else []),

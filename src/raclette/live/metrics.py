@@ -111,6 +111,9 @@ class HostCollector(Collector):
         for name in (LEVEL, *monitor.conditions.names):  # inactive conditions are exported too, as 0
             condition.add_metric([name], int(name in active))
         yield condition
+        yield GaugeMetricFamily(
+            "raclette_doubt", "1 while the node warns that it may be behind", int(bool(facts.doubt))
+        )
         behind = max(0, facts.highest - facts.height)  # the height that peers credibly claim, less ours
         yield GaugeMetricFamily("raclette_blocks_behind", "Blocks behind the peers' height", behind)
         yield CounterMetricFamily("raclette_view_changes", "Leaders abandoned", monitor.view_changes)

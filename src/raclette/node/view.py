@@ -91,6 +91,8 @@ class HeightEvidence(NamedTuple):
     # The number of the block `NodeView.safe`, and the latest time, on that clock, at which it can have been made.
     safe: int = 0
     safe_made_at: int = 0
+    # Whether a linked validator seems to be in a later term.
+    is_outrun: bool = False
 
 
 @runtime_checkable

@@ -181,7 +181,9 @@ class Context:
         isolation (`evidence_age_ms` is None), so `no-quorum` proves no halt there.
         """
         host = self.backend.host_info() if host is None else host
-        conditions, horizon = {condition["name"] for condition in host.get("conditions", ())}, self.horizon(host)
+        # A block that is late only by an unchecked clock proves no halt.
+        conditions = {each["name"] for each in host.get("conditions", ()) if not each.get("by_own_clock")}
+        horizon = self.horizon(host)
         # `no-stake` takes the place of `no-quorum` where no validator is left.
         lacks_quorum = "no-stake" in conditions or ("no-quorum" in conditions and horizon.evidence_age_ms is not None)
         return lacks_quorum and not horizon.note

@@ -41,6 +41,7 @@ from raclette.cli.output import (
     short,
 )
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
+from raclette.node.health.condition_rules import IN_DOUBT
 from raclette.node.health.conditions import HEALTHY, LEVEL, ROLES
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import parse_address
@@ -108,7 +109,7 @@ def status(
     node_status["consensus"] = call_node(rpc, "raclette_consensusState")
     node_status.setdefault("version", UNIDENTIFIED)
     warning = backup_warning(node_status["host"].get("backup"))
-    has_problem = bool(warning or node_status.get("conditions"))
+    has_problem = bool(warning) or any(each["name"] != IN_DOUBT for each in node_status.get("conditions") or ())
     if json:
         print_json(node_status)
     elif has_problem or not check:

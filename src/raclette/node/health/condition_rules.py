@@ -65,6 +65,12 @@ _OTHER_CHAIN = ("wrong-genesis", "wrong-chain")
 _OTHER_VERSION = ("wrong-version",)
 _FORK_MANUAL = "`raclette docs troubleshooting#nodes-have-different-final-blocks`"
 _RESET_MANUAL = "`raclette docs troubleshooting#a-reset-is-half-done`"
+_ASK_FOR_RESET = (
+    "Ask the other operators whether they have reset the validators. If so, stop this node, apply their file with "
+    "`raclette validators reset --file FILE`, and start it."
+)
+# The state of a lasting doubt. Some healthy networks doubt for ever, so it fails neither `/ready` nor `status --check`.
+IN_DOUBT = "in-doubt"
 _START_VALIDATORS = (
     "Start the validators that are down, and also the miners if mining elects the validators. Check that they can "
     "reach each other and that their clocks agree."
@@ -150,9 +156,9 @@ def _reset_missing(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _help_reset(facts: Facts) -> str | None:
-    """Return the advice for a node that has been given a reset, but has no final block of the new term yet."""
+    """Return the advice for a node that has been given a reset but has no block of its term yet, or may lack one."""
     if (reset := facts.reset) is None:
-        return None
+        return _ASK_FOR_RESET if facts.doubt and not facts.peers_ahead.isdisjoint(facts.seats) else None
     if reset.lacks_earlier:  # a special case of `refusal`, the reason why the node cannot follow the reset
         return f"Stop this node, and apply the earlier reset with `raclette validators reset --file`: {_RESET_MANUAL}."
     if reset.refusal:
@@ -315,7 +321,18 @@ def _stalled(facts: Facts, past: FactHistory) -> str | None:
     why = ": too few blocks are mined to elect the next committee" if facts.mines_slowly else ""
     if facts.waits:  # a transaction waits that the next block could contain
         return f"transactions wait, and no block has become final for {seconds:,} s{why}"
-    return f"an empty block is due, and no block has become final for {seconds:,} s{why}"
+    clock = " by this node's unchecked clock" if is_late_only_by_own_clock(facts) else ""
+    return f"an empty block is due{clock}, and no block has become final for {seconds:,} s{why}"
+
+
+def is_late_only_by_own_clock(facts: Facts) -> bool:
+    """Return whether `no-quorum` rests on nothing but a clock that too few peers could check."""
+    is_unchecked = facts.late_by_clock is not None and facts.clock_offset is None
+    return is_unchecked and not facts.waits and facts.reach >= facts.quorum
+
+
+def _in_doubt(facts: Facts, past: FactHistory) -> str | None:
+    return f"this node tells its users that it may be behind: {facts.doubt}" if facts.doubt else None
 
 
 def _disk_low(facts: Facts, past: FactHistory) -> str | None:
@@ -655,8 +672,7 @@ RULES = (
     Rule(
         "reset-missing",
         _reset_missing,
-        "This node gets no new blocks. Ask the other operators whether they have reset the validators. If so, stop "
-        "this node, apply their file with `raclette validators reset --file FILE`, and start it.",
+        f"This node gets no new blocks. {_ASK_FOR_RESET}",
     ),
     Rule(
         "lost-record",
@@ -778,5 +794,12 @@ RULES = (
         "Start the tracker with its previous key. The network works without it, but new nodes cannot find peers.",
         begins_after=3 * RESTART_GRACE,
         advise=_help_refused,
+    ),
+    Rule(
+        IN_DOUBT,
+        _in_doubt,
+        "Users may see old data here. Compare this node's height with a validator's, and check the links between them.",
+        begins_after=RESTART_GRACE,
+        advise=_help_reset,
     ),
 )

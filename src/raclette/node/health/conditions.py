@@ -158,6 +158,8 @@ class Facts:
     stopped: str = ""
     # The peers that appear to be in a later term.
     peers_ahead: frozenset[bytes] = frozenset()
+    # Why the node warns its clients that it may be behind (`Horizon.doubt`); empty if it does not.
+    doubt: str = ""
     # If the node would sign but has lost its voting record, `code` is what validators must name in its renewal.
     # `can_renew` says whether the other validators that sign are a quorum, which a renewal needs.
     code: str = ""

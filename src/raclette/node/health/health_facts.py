@@ -203,6 +203,7 @@ def evidence_of(node: "Node", now: int = 0) -> HeightEvidence:
         safe=safe.number,  # the last final block or, in proof of work, one a few blocks below the head
         # The end of the second that the block's timestamp names, converted from the wall clock to the node's clock.
         safe_made_at=now - time_of_day(node.chain, now) + (safe.timestamp + 1) * SECOND,
+        is_outrun=node.terms is not None and not node.terms.peers_ahead(node.chain.finalized.number).isdisjoint(seats),
     )
 
 

@@ -32,10 +32,12 @@ from raclette.node.health.conditions import JOINING, Condition
 from raclette.node.horizon import Horizon
 from raclette.node.view import HeightEvidence
 from raclette.node.wire import NO_EVIDENCE_MS
-from raclette.primitives.units import MILLISECOND
+from raclette.primitives.units import MILLISECOND, SECOND
 
 # Health conditions that unverified claims alone can cause. They are ignored here, and the evidence decides instead.
 CONDITIONS_OF_CLAIMS = ("behind", "too-far-behind", JOINING)
+# After an ordinary change of validators, a node that sees the new term gets its next block within this time.
+FOLLOWING_TIME = 5 * SECOND
 
 
 class _MissingBlock(NamedTuple):
@@ -65,6 +67,8 @@ class LagWatch:
         self._unfetched = _MissingBlock()
         # The last final block that the database had before this start, while the node lacks it.
         self._lost = _MissingBlock()
+        # The head at which a validator was first seen in a later term, and when; None while none is.
+        self._outrun: _MissingBlock | None = None
 
     @property
     def lost_height(self) -> int:
@@ -112,6 +116,10 @@ class LagWatch:
             self._unfetched = _MissingBlock(proven, evidence.head, evidence.now)
         if self._lost.is_settled(evidence):
             self._lost = _MissingBlock()
+        if not evidence.is_outrun:
+            self._outrun = None
+        elif self._outrun is None or self._outrun.head != evidence.head:
+            self._outrun = _MissingBlock(evidence.head + 1, evidence.head, evidence.now)
 
     def _why_stuck(self, evidence: HeightEvidence, conditions: Sequence[Condition]) -> str:
         """Return what keeps the node from getting later blocks, or ""."""
@@ -125,6 +133,8 @@ class LagWatch:
 
     def _doubt(self, evidence: HeightEvidence, conditions: Sequence[Condition]) -> str:
         """Return why a node that is not behind may still lack blocks, or ""."""
+        if self._outrun is not None and evidence.now - self._outrun.seen_at >= FOLLOWING_TIME:
+            return "a validator shows a later term that it cannot follow, perhaps after a reset of the validators"
         if self._lost.number:
             return f"its database had block {self._lost.number:,} before"
         if self._unfetched.number:
