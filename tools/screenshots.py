@@ -1,4 +1,4 @@
-"""Make the manual's PNG pictures of simulations: the replay page and the revenue of selfish mining.
+"""Make the manual's PNG pictures of simulations: the replay page, its inspector, and the revenue of selfish mining.
 
 Run by `make pictures`; needs Chromium. The pictures are reduced to a palette, since the wheel carries them.
 """
@@ -29,8 +29,24 @@ def save(png: bytes, name: str) -> None:
     picture.quantize(128, Image.Quantize.FASTOCTREE).save(IMAGES / name, optimize=True)
 
 
+def finding_page(folder: Path) -> Path:
+    """Plant the bug of the manual's worked example, find it, and return the replay's page."""
+
+    def run(command: str) -> None:  # a finding exits with 1
+        subprocess.run(
+            [sys.executable, "-m", "raclette", *command.split()], cwd=folder, check=False, capture_output=True
+        )
+
+    run("new protocol hasty")
+    source = folder / "hasty.py"
+    source.write_text(source.read_text().replace("gave_up.round < round - 1", "gave_up.round < round"))
+    run("hunt hasty --tactic forks --seeds 10 --out found")
+    run("hunt hasty --replay found/replay.json --page finding.html")
+    return folder / "finding.html"
+
+
 def main() -> None:
-    """Write both pictures."""
+    """Write the pictures."""
     with TemporaryDirectory(ignore_cleanup_errors=True) as name:
         folder = Path(name)
         raclette(*SELFISH.split(), "--out", name)
@@ -41,6 +57,9 @@ def main() -> None:
             page.emulate(WIDTH_MAX, height=900)
             page.open((folder / "run.html").as_uri())
             save(page.screenshot(), "film.png")
+            page.emulate(WIDTH_MAX, height=930)
+            page.open(finding_page(folder).as_uri())
+            save(page.screenshot(), "inspector.png")
         finally:
             page.close()
 

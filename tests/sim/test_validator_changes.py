@@ -66,7 +66,7 @@ def read(text, **values):
         (SIX + "reset = true\nlost = [0]", "node 0 is lost but still a validator"),
         (SIX + 'add = [4]\n[[changes]]\nat = "1s"\nadd = [5]', r"changes\[1\].at: is earlier than"),
         ('protocol = "nakamoto"\n[[changes]]\nat = "1s"\nremove = [0]', "validators of nakamoto cannot be changed"),
-        ('fidelity = "engine"\n' + SIX + "add = [4]", 'do not apply with fidelity = "engine"'),
+        ('fidelity = "engine"\n' + SIX + "add = [4]", 'does not apply with fidelity = "engine"'),
         (SIX + 'remove = [0]\n[[liars]]\nkind = "silent"\nnodes = [1]', "1 of the 3 seats of term 1; pbft tolerates 0"),
         (SIX + 'weights = { 1 = 2 }\n[[liars]]\nkind = "silent"\nnodes = [1]', "2 of the 5 seats of term 1"),
     ],
@@ -77,7 +77,7 @@ def test_scenario_refuses_an_invalid_change(text, message):
 
 
 def test_testbed_refuses_changes():
-    with pytest.raises(ConfigError, match="a testbed cannot change validators"):
+    with pytest.raises(ConfigError, match="changes: does not apply on a testbed"):
         _check_fidelity(read(SIX + "add = [4]"))
 
 

@@ -32,6 +32,9 @@ WANTED_MAX = 4
 class EngineCore:
     """Base state of an engine. `now` is the current event's time in ns; effects accumulate until `take_effects`."""
 
+    # Attributes that a replay leaves out of the replica's state. Each subclass may list further ones.
+    not_shown: tuple[str, ...] = ("now", "_effects", "_forgotten", "beneficiary", "chain", "signer", "frame")
+
     def __init__(self, setup: EngineSetup) -> None:
         self.chain = setup.chain  # reads, builds and checks blocks; its head and finality change through effects
         self.signer = setup.signer

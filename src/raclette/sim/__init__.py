@@ -14,6 +14,7 @@
    The kernel hashes all events into the run's *digest*: equal digests mean equal runs.
 5. **Observe.** `checkers/` watch for violations, with the blocks of `block_archive.py`. On request, `log.py` and
    `trace.py` list the events, and `record.py` collects the data from which `measures.py` computes metrics.
+   `inspection/` records each replica's state in a replay.
 6. **Settle and report.** After its planned time, the run continues until it has *settled* or a time limit is reached.
    Settled means chiefly that the honest nodes share one head, whose chain has the clients' transactions
    (`Simulation.missing`). `Simulation.finish` then runs the final checks and returns the report.

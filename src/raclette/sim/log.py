@@ -10,15 +10,21 @@ Time is virtual, in seconds with nanoseconds; nodes are numbered from 0; the res
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from functools import partial
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from raclette.chain.header import Header
 from raclette.node.host import Accepted, NewFinal, NewHead, Noted, Notice, Parcel
+from raclette.node.node import Node
 from raclette.node.wire import ConsensusMessage
 from raclette.primitives.units import SECOND
 from raclette.sim.host import Host
 from raclette.sim.network import Frame
 from raclette.sim.world import World
+from raclette.sim.wrapped_engine import BareEngine, follow_engines
+
+if TYPE_CHECKING:
+    from raclette.sim.inspection.inspector import Inspector
 
 # Detail values that are node numbers, and those that are times.
 _NODES = frozenset({"from", "to", "peer"})
@@ -28,6 +34,11 @@ _TIMES = frozenset({"sent"})
 def node_name(node: int) -> str:
     """Return the name of a simulated node."""
     return f"n{node:02d}"
+
+
+def short_hash(block_hash: bytes) -> str:
+    """Return the name of a block in logs, stories and pages."""
+    return block_hash.hex()[:12]
 
 
 class Entry(NamedTuple):
@@ -46,6 +57,9 @@ class Entry(NamedTuple):
 
 class Witness(ABC):
     """A log sink that also receives the object that each entry is about."""
+
+    # If set, the hosts of engines pass each event through it.
+    inspector: "Inspector | None" = None
 
     def __call__(self, entry: Entry) -> None:
         """Record an entry without an object."""
@@ -71,6 +85,22 @@ def _show(key: str, value: Any, name_of: Callable[[int], str]) -> str:
     return str(value)
 
 
+def inspector_of(sink: Callable[[Entry], None] | None) -> "Inspector | None":
+    """Return the recorder of steps that belongs to a sink, if any."""
+    return sink.inspector if isinstance(sink, Witness) else None
+
+
+def _inspect_engines(inspector: "Inspector", world: World, host: Host) -> None:
+    """Pass all events of a starting node's engines through the inspector."""
+
+    def attach(bare: BareEngine) -> None:
+        engine, handle = bare.engine, bare.engine.handle
+        engine.handle = lambda event: inspector.run_step(world.kernel.now, host.index, engine, handle, event)
+
+    if isinstance(host.node, Node):
+        follow_engines(host.node, attach)
+
+
 class EventLog:
     """Observer that passes every event of a world to `sink`."""
 
@@ -81,6 +111,9 @@ class EventLog:
         world.watcher = self
         world.observers.append(self)
         world.network.on_lost = self._lost
+        inspector = inspector_of(sink)
+        if inspector and inspector.introduce([(host.node_id, node_name(host.index)) for host in world.hosts]):
+            world.on_boot.append(partial(_inspect_engines, inspector))
 
     def record(self, time: int, node: int, what: str, detail: dict[str, Any]) -> None:
         """Log an event of the world, which has put the frame or header concerned, if any, into `World.subject`."""
@@ -106,13 +139,13 @@ class EventLog:
                 head = added[-1] if added else None
                 detail: dict[str, Any] = {
                     "height": head.number if head else "-",
-                    "block": head.hash.hex()[:12] if head else "-",
+                    "block": short_hash(head.hash) if head else "-",
                     "added": len(added),
                     "removed": len(removed),
                 }
                 self._emit(Entry(world.kernel.now, host.index, "head", detail), added)
             case NewFinal(header=header):
-                detail = {"height": header.number, "block": header.hash.hex()[:12]}
+                detail = {"height": header.number, "block": short_hash(header.hash)}
                 self._emit(Entry(world.kernel.now, host.index, "final", detail), (header,))
             case Accepted(transaction=transaction):
                 self.record(world.kernel.now, host.index, "accepted", {"transaction": transaction.hash.hex()[:12]})

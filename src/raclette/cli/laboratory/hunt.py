@@ -46,6 +46,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.gc_tuning import importing
 from raclette.protocols import PROTOCOLS
 from raclette.store.paths import parse_path
+from raclette.system.shell import quote
 
 if TYPE_CHECKING:
     from raclette.lab.hunt import HuntConfig, HuntReport, Outcome
@@ -282,6 +283,9 @@ def _show_findings(report: "HuntReport") -> None:
                 console.print(f"    {line}", markup=False, highlight=False, soft_wrap=True)
             if finding.shrunk_breach is not None and str(finding.shrunk_breach) != str(finding.breach):
                 console.print(f"    in the shrunk run: {finding.shrunk_breach}", markup=False, soft_wrap=True)
+            shrunk_file = quote(str(Path(finding.folder, "replay.json")))
+            command = f"raclette hunt {report.config.protocol} --replay {shrunk_file} --explore"
+            console.print(f"  inspect each step: {command}", markup=False, soft_wrap=True)
     if report.findings:
         console.print("see it happen: the replay with --explore", markup=False)
 
@@ -326,8 +330,9 @@ def replay_run(config: "HuntConfig", replay: str, playback: PlaybackFile | None,
     """
     from raclette.lab.hunt import Replay, keep_finding, read_replay, run_schedule, tactic_of
     from raclette.lab.hunt.checked_lemmas import recording_lemmas
-    from raclette.lab.hunt.outcome import NARRATED
+    from raclette.lab.hunt.finding import with_last_states
     from raclette.lab.hunt.trial import draw_schedule
+    from raclette.sim.inspection.inspector import Inspector
     from raclette.sim.measured_code import measured_code
 
     # Load a custom protocol now. This raises ConfigError if the loaded code differs from its files.
@@ -348,12 +353,12 @@ def replay_run(config: "HuntConfig", replay: str, playback: PlaybackFile | None,
     else:
         raise ConfigError(f"--replay {replay}: no such file; give a seed or the path of a replay file")
     entries: list[Entry] = []
-    # The log is needed for the files in `out`, and by the NARRATED tactics, which summarise it in `outcome.story`.
-    log_sink = entries.append if config.out is not None or replayed.tactic.name in NARRATED else None
+    log_sink = entries.append if config.out is not None else None
     with recording_lemmas() as lemmas_run:
         if playback is None:
+            inspector = Inspector(log_sink)
             outcome = run_schedule(
-                replayed.tactic, replayed.schedule, replayed.mutant, log_sink, without=replayed.without
+                replayed.tactic, replayed.schedule, replayed.mutant, inspector, without=replayed.without
             )
         else:
             from raclette.lab.hunt.film import film_finding
@@ -362,10 +367,13 @@ def replay_run(config: "HuntConfig", replay: str, playback: PlaybackFile | None,
                 outcome = run_schedule(
                     replayed.tactic, replayed.schedule, replayed.mutant, recorder, without=replayed.without
                 )
+            inspector = recorder.inspector
             playback.show(film_finding(replayed, outcome, recorder, command))
-    _show_replay(config, replayed, replace(outcome, reached=outcome.reached | lemmas_run), playback, json)
+    outcome = replace(with_last_states(outcome, inspector), reached=outcome.reached | lemmas_run)
+    _show_replay(config, replayed, outcome, playback, json)
     if config.out is not None:
-        keep_finding(config.out, replayed, outcome, entries, [f"{config.protocol}, seed {replayed.schedule.seed}"])
+        heading = [f"{config.protocol}, seed {replayed.schedule.seed}"]
+        keep_finding(config.out, replayed, outcome, entries, heading, inspector=inspector)
     if outcome.failed != bool(replayed.mutant):  # a run should fail exactly if a bug is planted
         raise typer.Exit(VERDICT_FAILED)
 
@@ -392,6 +400,7 @@ def _show_replay(
                 "digest": outcome.digest,
                 "excused": list(outcome.excused),
                 "story": list(outcome.story),
+                "last_states": list(outcome.last_states),
                 "unplayed": list(outcome.unplayed),
                 "last_step_played": outcome.played[-1] if outcome.played else None,
                 "undecodable": outcome.undecodable,
@@ -412,6 +421,8 @@ def _show_replay(
         remark("broken", breach, "red")
         if breach.traceback:
             console.print(breach.traceback, markup=False)
+    for line in outcome.last_states:
+        console.print(line, markup=False, highlight=False, emoji=False, soft_wrap=True)
     if not outcome.breaches:
         show_lemmas(config.protocol, replayed.without, outcome.reached)
         _show_pass(outcome, replayed.without)

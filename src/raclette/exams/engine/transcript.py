@@ -6,6 +6,7 @@ from raclette.exams.engine.world import EXAM_IDS, EXAM_START
 from raclette.primitives.units import SECOND
 from raclette.sim.harness.recording import Recorded
 from raclette.sim.harness.world import describe
+from raclette.sim.log import short_hash
 
 
 def lines_of(events: Recorded) -> Iterator[str]:
@@ -24,9 +25,9 @@ def _summarise(item: object) -> str:
     if (message := getattr(item, "message", None)) is not None:
         words += [message.kind, describe(message)]
     if (block := getattr(item, "block", None)) is not None:
-        words.append(f"block={block.number}/{block.hash.hex()[:8]}")
+        words.append(f"block={block.number}/{short_hash(block.hash)}")
     if block_hash := getattr(item, "block_hash", b""):
-        words.append(f"block={block_hash.hex()[:8]}")
+        words.append(f"block={short_hash(block_hash)}")
     if (peer := getattr(item, "peer", None)) in EXAM_IDS:
         words.append(f"peer=r{EXAM_IDS.index(peer)}")
     if name := getattr(item, "name", "") or getattr(item, "key", b""):

@@ -219,6 +219,7 @@ class Narrator:
         voters: dict[tuple[Any, ...], set[int]] = {}  # by (role, block, turn)
         leader_change_senders: dict[tuple[Any, ...], set[int]] = defaultdict(set)  # by (role, term, view)
         proposers: dict[int, set[int]] = {}  # by block: only its latest proposer
+        told_proposals: set[tuple[Any, ...]] = set()
         last_sync_request: dict[int, int] = {}  # actor -> time
         starts = [term.start for term in self._scenes.terms]  # views restart in each term
         for message in self._scenes.said:
@@ -230,7 +231,12 @@ class Narrator:
             text = f"{who} {kind.tells.format(block=block)}"
             if kind.role is BLOCK:
                 proposers[message.block] = {message.teller}
-                yield Step(message.sent, f"{text}.", Weight.STEP, message.teller, message.block)
+                proposal = (message.kind, message.teller, message.block, message.turn)
+                if proposal not in told_proposals:
+                    when = f" in {message.round_name}" if message.round_name else ""
+                    yield Step(message.sent, f"{text}{when}.", Weight.STEP, message.teller, message.block)
+                if message.block != UNKNOWN or message.turn:  # otherwise a retransmission cannot be recognised
+                    told_proposals.add(proposal)
             elif kind.role in (VOTE, COMMIT_VOTE):
                 if message.block != UNKNOWN:
                     # Votes add up only within one view, and a proposal counts as its sender's first-phase vote.

@@ -28,7 +28,7 @@ from raclette.explorer.rendering import make_environment, text_of
 from raclette.primitives.errors import Misuse
 from raclette.primitives.units import MICROSECOND
 from raclette.sim import diagram
-from raclette.sim.log import Entry
+from raclette.sim.log import Entry, short_hash
 
 # Most deliveries in a film, lost ones included (about 10 bytes each). The least informative messages are dropped first.
 HEARD_MAX = 80_000
@@ -55,6 +55,9 @@ class Film:
     facts: Mapping[str, str] = field(default_factory=dict)  # labels and values that the page lists about the run
     contents: Mapping[int, Contents] = field(default_factory=dict)  # the transactions, by block index
     quorum: int = 0  # the votes that decide, where each validator has one; otherwise 0
+    inspection: Mapping[str, Any] = field(default_factory=dict)  # from `inspector_data`
+    story: Sequence[str] = ()  # the run round by round
+    is_finding: bool = False  # whether the reader looks for a bug, and so gets the inspector first
 
 
 # Script files in dependency order.
@@ -67,8 +70,9 @@ def draw_film(film: Film) -> str:
     data = _script_data(film)
     style, icon = text_of("film.css"), text_of("icon.svg")
     script = "\n".join(text_of(f"film-{part}.js") for part in SCRIPT_PARTS)
-    # The page's Content Security Policy allows only the script with this hash.
-    script_hash = b64encode(sha256(script.encode()).digest()).decode()
+    inspector_script = text_of("film-inspector.js")
+    # The page's Content Security Policy allows only the scripts with these hashes.
+    hashes = [b64encode(sha256(each.encode()).digest()).decode() for each in (script, inspector_script)]
     return (
         make_environment()
         .get_template("film.html")
@@ -80,13 +84,19 @@ def draw_film(film: Film) -> str:
             moment=moment,
             picture=_draw_static_diagram(film),
             missed=data["missed"],
-            data=orjson.dumps(data).decode().replace("<", "\\u003c"),
+            data=_embedded(data),
+            inspection=_embedded(film.inspection),
+            inspector_script=inspector_script,
             script=script,
             style=text_of("style.css") + style,
             icon=b64encode(icon.encode()).decode(),
-            policy=script_hash,
+            policy=" ".join(f"'sha256-{each}'" for each in hashes),
         )
     )
+
+
+def _embedded(data: Mapping[str, Any]) -> str:
+    return orjson.dumps(data).decode().replace("<", "\\u003c")
 
 
 # Data for the script: times are in microseconds. A "time delta" counts from the previous row, a "delay" from sending.
@@ -107,7 +117,7 @@ def _script_data(film: Film) -> dict[str, Any]:
         "actors": [actor._asdict() for actor in scenes.actors],
         # `maker` is the actor that had the block first, at the time `born`.
         "blocks": [
-            [block.height, block.parent, block.maker, block.born // MICROSECOND, block.hash.hex()[:8]]
+            [block.height, block.parent, block.maker, block.born // MICROSECOND, short_hash(block.hash)]
             for block in scenes.blocks
         ],
         "heads": _encode_positions(scenes.heads),
@@ -247,6 +257,6 @@ def _entries(scenes: Scenes) -> list[Entry]:
     for what, positions in (("head", scenes.heads), ("final", scenes.finals)):
         for position in positions:
             block = scenes.blocks[position.block]
-            detail = {"height": block.height, "block": block.hash.hex()[:12]}
+            detail = {"height": block.height, "block": short_hash(block.hash)}
             entries.append(Entry(position.time, position.actor, what, detail))
     return entries

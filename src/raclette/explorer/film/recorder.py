@@ -21,12 +21,14 @@ from raclette.primitives.errors import Misuse
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.terms.messages import Enveloped
+from raclette.sim.inspection.inspector import Inspector
 from raclette.sim.log import Entry, Witness
 
 # Most messages recorded, counted per receiver: about 200 bytes each until the film is made.
 HEARD_MAX = 1_000_000
+_ROUND_FIELDS = ("view", "iteration", "round")
 # The message fields that make up a *turn*: the point of the protocol to which a message belongs.
-_TURN_FIELDS = ("view", "iteration", "round", "height", "number")
+_TURN_FIELDS = (*_ROUND_FIELDS, "height", "number")
 
 
 class _Subject(NamedTuple):
@@ -35,6 +37,7 @@ class _Subject(NamedTuple):
     block: bytes  # the block's hash; empty if there is none
     turn: tuple[int, ...]  # the values of its `_TURN_FIELDS`, extended by `_subject_of`
     author: bytes  # the signer's id; empty if there is none
+    round_name: str = ""  # such as "view 3"
 
 
 class FilmRecorder(Witness):
@@ -44,7 +47,7 @@ class FilmRecorder(Witness):
     """
 
     def __init__(self, also: Callable[[Entry], None] | None = None) -> None:
-        self._also = also
+        self.inspector: Inspector = Inspector(also)
         self._blocks = [Block(hash=b"", height=0, maker=UNKNOWN, born=0)]  # a placeholder for genesis
         self._index_by_hash: dict[bytes, int] = {}
         self._parent_hashes: list[bytes] = [b""]  # parallel to `_blocks`
@@ -66,8 +69,7 @@ class FilmRecorder(Witness):
 
     def see(self, entry: Entry, about: Any) -> None:
         """Record one log entry. `about` is the message, or the list of headers, that the entry describes."""
-        if self._also is not None:
-            self._also(entry)
+        self.inspector.see(entry, about)
         self.now, detail = entry.time, entry.detail
         match entry.what:
             case "receive":  # logged at the receiver; "sent" is the time of sending
@@ -89,7 +91,7 @@ class FilmRecorder(Witness):
 
     def scenes(self, actors: Sequence[Actor], end: int) -> Scenes:
         """Return the scenes up to `end`; `actors` describe the nodes. Raises Misuse if nothing was recorded."""
-        if not self._heads and not self._messages:
+        if not self._heads and not self._messages and not self.inspector.steps:
             raise Misuse("nothing happened in this run that could be shown")
         self._add_unpublished()
         for block, parent in zip(self._blocks, self._parent_hashes, strict=True):
@@ -152,7 +154,14 @@ class FilmRecorder(Witness):
                 self._node_by_id.setdefault(subject.author.hex(), first_sender)
             block_index = self._index_by_hash.get(subject.block, UNKNOWN)
             recorded = SentMessage(
-                sent, sender, kind, block_index, subject.turn, subject.author, passed_on=first_sender != sender
+                sent,
+                sender,
+                kind,
+                block_index,
+                subject.turn,
+                subject.author,
+                passed_on=first_sender != sender,
+                round_name=subject.round_name,
             )
             self._messages[sender, sent, kind, subject] = recorded
         receivers = recorded.lost if entry.what == "lost" else recorded.heard
@@ -179,7 +188,8 @@ class FilmRecorder(Witness):
             turn.append(header.number)
         if turn:  # a term alone is no turn
             turn.extend(terms)
-        return _Subject(block=block, turn=(*days, *turn), author=author_of(message) or b"")
+        rounds = (f"{name} {getattr(message, name)}" for name in _ROUND_FIELDS if hasattr(message, name))
+        return _Subject(block, (*days, *turn), author_of(message) or b"", next(rounds, ""))
 
     def _index_block(self, header: Header, node: int, time: int) -> int:
         """Return a block's index, adding it if new. It is credited to its miner if known, else to `node` at `time`."""

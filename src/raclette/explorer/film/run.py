@@ -23,6 +23,7 @@ from raclette.explorer.film.film_from_record import (
     narrate_grouped,
     scenes_from_record,
 )
+from raclette.explorer.film.inspection import inspector_data
 from raclette.explorer.film.narration import describe_violation, narrate
 from raclette.explorer.film.page import Film
 from raclette.explorer.film.recorder import FilmRecorder
@@ -82,6 +83,7 @@ def film_run(
         facts=_facts(report, record),
         contents=contents,
         quorum=quorum,
+        inspection=inspector_data(recorder.inspector, scenes.actors, violations),
     )
 
 

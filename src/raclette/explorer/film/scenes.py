@@ -52,6 +52,7 @@ class SentMessage:
     passed_on: bool = False
     heard: list[tuple[int, int]] = field(default_factory=list)
     lost: list[tuple[int, int]] = field(default_factory=list)
+    round_name: str = ""  # in the protocol's own word, such as "view 3"
 
 
 class ChainPosition(NamedTuple):

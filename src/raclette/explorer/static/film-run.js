@@ -179,7 +179,7 @@ const thinned = film.roles.map((_, role) => {
     const parent = blocks[block.parent];
     const isFree = (lane, ...heights) => heights.every(height => !taken.has(`${lane}:${height}`));
     let lane = parent && parent.lane > 0 && isFree(parent.lane, block.height) ? parent.lane : 1;
-    if (!parent || lane !== parent.lane) while (!isFree(lane, block.height - 1, block.height, block.height + 1)) lane++;
+    if (!parent || lane !== parent.lane || !isFree(lane, block.height)) while (!isFree(lane, block.height - 1, block.height, block.height + 1)) lane++;
     take(block, lane);
   }
 }

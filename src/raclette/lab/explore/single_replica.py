@@ -37,6 +37,7 @@ from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.replica import CHAIN_ID, Disk, Replica
 from raclette.sim.harness.slots import slots_of
 from raclette.sim.harness.world import Checker, EngineWorld, Violation, describe
+from raclette.sim.log import short_hash
 
 # Names of the host's own timers. At the first a miner finds a nonce; at the second it announces its head.
 MINING_TIMER, OFFER_TIMER = "(found)", "(offer)"
@@ -200,7 +201,7 @@ class ExploredReplica(Replica):
         self.timers.pop(MINING_TIMER, None)
         if self.mining_header is not None:
             header = self.world.seal.seal(self.mining_header)
-            self.world.note(self, "found", {"height": header.number, "block": header.hash.hex()[:12]}, (header,))
+            self.world.note(self, "found", {"height": header.number, "block": short_hash(header.hash)}, (header,))
             self.handle(Sealed(self.clock, header))
 
     def _set_clock(self, age: int) -> None:

@@ -7,6 +7,7 @@ The outcome's *breaches* are the violated invariants.
 from typing import Any
 
 from raclette.explorer.film import Film, FilmRecorder
+from raclette.explorer.film.inspection import inspector_data
 from raclette.explorer.film.narration import narrate
 from raclette.explorer.film.run import quorum_of, summarise_violations
 from raclette.explorer.film.scenes import Actor, Broken
@@ -25,7 +26,9 @@ def film_finding(replay: Replay, outcome: Outcome, recorder: FilmRecorder, comma
     schedule = replay.schedule
     lies = {node: _describe_behaviour(lie) for node, lie in schedule.lies.items()}
     actors = [Actor(f"node {node}", lie=lies.get(node, "")) for node in range(schedule.places)]
-    broken = [Broken(breach.checker, breach.detail, breach.time, breach.node) for breach in outcome.breaches]
+    broken = [
+        Broken(each.checker, outcome.with_letters(each.detail), each.time, each.node) for each in outcome.breaches
+    ]
     # A quorum can be given as a number of nodes only if all have equal votes.
     quorum = quorum_of(schedule.protocol, schedule.places) if _has_equal_votes(schedule) else 0
     scenes = recorder.scenes(actors, max(recorder.now, *(breach.time for breach in outcome.breaches), 1))
@@ -41,6 +44,9 @@ def film_finding(replay: Replay, outcome: Outcome, recorder: FilmRecorder, comma
         command=command,
         facts={f"What was tried, {number}": line for number, line in enumerate(schedule.describe(), 1)},
         quorum=quorum,
+        inspection=inspector_data(recorder.inspector, actors, broken, outcome.with_letters),
+        story=outcome.story,
+        is_finding=bool(broken and recorder.inspector.steps),
     )
 
 

@@ -8,8 +8,9 @@ planted bug. A *breach* is a violation of an invariant, reported by a *checker*.
 """
 
 import json
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -21,12 +22,14 @@ from raclette.lab.hunt.tactics import find_tactic
 from raclette.lab.hunt.trial import run_schedule
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.sim.diagram import NODES_MAX, Broken, Diagram, around, before_fork
+from raclette.sim.inspection.inspector import Inspector, Step
 from raclette.sim.log import Entry
 from raclette.store.text_files import read_json
 
 FORMAT = 1
 REPLAY, TRANSCRIPT, DIAGRAM = "replay.json", "transcript.txt", "diagram.svg"
-# Lines of a transcript; longer runs keep their end, where the property broke.
+LAST_STATES = "Last state and timers of each replica"
+# Log entries in a transcript; longer runs keep their end, where the property broke.
 LINES_MAX = 20_000
 
 
@@ -88,13 +91,28 @@ def _read_names(values: dict[str, Any], key: str, path: Path) -> tuple[str, ...]
 def write_finding(folder: Path, replay: Replay, heading: Sequence[str]) -> Outcome:
     """Run the replay with logging and write the three files. Raises OSError."""
     entries: list[Entry] = []
-    outcome = run_schedule(replay.tactic, replay.schedule, replay.mutant, entries.append, without=replay.without)
-    keep_finding(folder, replay, outcome, entries, heading)
+    inspector = Inspector(entries.append)
+    outcome = run_schedule(replay.tactic, replay.schedule, replay.mutant, inspector, without=replay.without)
+    keep_finding(folder, replay, outcome, entries, heading, inspector=inspector)
     return outcome
 
 
+def with_last_states(outcome: Outcome, inspector: Inspector) -> Outcome:
+    """Add the replicas' last states to the outcome of a stall, which no single step explains."""
+    if "liveness" not in outcome.checkers:
+        return outcome
+    inspector.finish()
+    return replace(outcome, last_states=tuple(map(outcome.with_letters, inspector.last_states())))
+
+
 def keep_finding(
-    folder: Path, replay: Replay, outcome: Outcome, entries: Sequence[Entry], heading: Sequence[str]
+    folder: Path,
+    replay: Replay,
+    outcome: Outcome,
+    entries: Sequence[Entry],
+    heading: Sequence[str],
+    *,
+    inspector: Inspector | None = None,
 ) -> None:
     """Write or overwrite the three files of a logged run; `heading` opens the transcript. Raises OSError."""
     if replay.without:
@@ -102,7 +120,7 @@ def keep_finding(
     folder.mkdir(parents=True, exist_ok=True)
     (folder / REPLAY).write_text(replay.to_text(), encoding="utf-8", newline="\n")
     (folder / TRANSCRIPT).write_text(
-        transcript(replay.schedule, outcome, entries, heading), encoding="utf-8", newline="\n"
+        transcript(replay.schedule, outcome, entries, heading, inspector), encoding="utf-8", newline="\n"
     )
     picture = diagram(replay.schedule, outcome, entries)
     if picture:
@@ -122,10 +140,18 @@ def _format_json(value: Any, indent: str = "") -> str:
     return json.dumps(value)
 
 
-def transcript(schedule: Schedule, outcome: Outcome, entries: Sequence[Entry], heading: Sequence[str]) -> str:
-    """Format the schedule, the violations and the event log as text."""
+def transcript(
+    schedule: Schedule,
+    outcome: Outcome,
+    entries: Sequence[Entry],
+    heading: Sequence[str],
+    inspector: Inspector | None = None,
+) -> str:
+    """Format the schedule, the violations and the event log as text, with the steps that `inspector` has recorded."""
+    inspector = inspector or Inspector()
+    inspector.finish()
     lines = [*heading, "", "What runs", *(f"  {line}" for line in schedule.describe()), "", "What broke"]
-    lines += [f"  {breach}" for breach in outcome.breaches] or ["  nothing"]
+    lines += [f"  {outcome.with_letters(str(breach))}" for breach in outcome.breaches] or ["  nothing"]
     for breach in outcome.breaches:
         lines += [f"    {line}" for line in breach.traceback.splitlines()]
     if outcome.story:
@@ -133,8 +159,25 @@ def transcript(schedule: Schedule, outcome: Outcome, entries: Sequence[Entry], h
     lines += ["", "What happened"]
     if len(entries) > LINES_MAX:
         lines.append(f"  ({len(entries) - LINES_MAX:,} lines before this are left out)")
-    lines += [f"  {entry.line(schedule.name_of)}" for entry in entries[-LINES_MAX:]]
+    if inspector.notice:
+        lines.append(f"  ({inspector.notice})")
+    lines += [f"  {outcome.with_letters(line)}" for line in _log_lines(schedule, entries, inspector.steps)]
+    if inspector.steps:
+        lines += ["", LAST_STATES, *(f"  {outcome.with_letters(line)}" for line in inspector.last_states())]
     return "\n".join(lines) + "\n"
+
+
+def _log_lines(schedule: Schedule, entries: Sequence[Entry], steps: Sequence[Step]) -> Iterator[str]:
+    """Yield the log's last entries, and each step where it happened between them."""
+    steps_at: dict[int, list[Step]] = defaultdict(list)
+    for step in steps:
+        steps_at[step.entries_before].append(step)
+    for position in range(max(0, len(entries) - LINES_MAX), len(entries) + 1):
+        for step in steps_at.get(position, ()):
+            yield f"{Entry(step.time, step.node, 'step', {}).line(schedule.name_of)}{'':9}{step.event}"
+            yield from (f"{'':25}{line}" for line in step.lines())
+        if position < len(entries):
+            yield entries[position].line(schedule.name_of)
 
 
 def diagram(schedule: Schedule, outcome: Outcome, entries: Sequence[Entry]) -> str:

@@ -41,6 +41,7 @@ FINDINGS_MAX = 3
 SHRINK_SECONDS = 30.0  # default wall-clock limit for shrinking one finding
 # Failing seeds that a report lists one by one.
 LISTED_MAX = 100
+SAME_REFUSALS_MAX = 10
 
 
 @dataclass(frozen=True)
@@ -225,11 +226,17 @@ def _outcomes(config: HuntConfig, jobs: int, started: float, failures: list[Outc
             is_past_last = config.seeds and seed >= config.first + config.seeds
             is_out_of_time = config.seconds and time.monotonic() - started >= config.seconds
             # The caller appends to `failures` while this generator runs.
-            if is_past_last or is_out_of_time or (config.mutant and failures):
+            if is_past_last or is_out_of_time or (config.mutant and failures) or _cannot_start(failures):
                 return
             yield seed
 
     return run_seeds(config.protocol, config.mutant, seeds(), jobs, tactics=config.tactics, without=config.without)
+
+
+def _cannot_start(failures: Sequence[Outcome]) -> bool:
+    """Return whether the last failures are all the same ConfigError, which more seeds would only repeat."""
+    details = [outcome.breaches[0].detail for outcome in failures[-SAME_REFUSALS_MAX:]]
+    return len(details) == SAME_REFUSALS_MAX and len(set(details)) == 1 and details[0].startswith(ConfigError.__name__)
 
 
 def _finding_of(config: HuntConfig, outcome: Outcome) -> Finding:

@@ -44,6 +44,7 @@ from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.harness.adapter import MinedChain, find_adapter
 from raclette.sim.harness.checker import Violation
+from raclette.sim.hidden_runs import silenced
 from raclette.sim.settings import Setting
 from raclette.sim.simulate import Simulation, view_of
 from raclette.sim.world import CONNECT_NS, World, make_seal, make_signatures
@@ -148,6 +149,7 @@ class GrownDisks:
 
 
 @lru_cache(maxsize=2)
+@silenced()
 def grow_chains(protocol: str, height: int) -> GrownDisks:
     """Run both nodes until the first reaches `height`. Nodes that can mine alone are disconnected meanwhile."""
     world = Simulation(_config(protocol)).world

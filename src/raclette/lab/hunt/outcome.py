@@ -4,6 +4,7 @@ Every *tactic* (kind of run) of the hunt returns an `Outcome` for a *schedule*, 
 of the schedule is *played* if it took effect. A *checker* watches one invariant and gives a violation its name.
 """
 
+import re
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
@@ -22,6 +23,7 @@ FINAL_BLOCKS = "final-blocks"
 PROBES = "probes"
 # The tactics that fill in `Outcome.story` and `Outcome.played`.
 NARRATED = ("forks", PROBES)
+_HEX_WORD = re.compile(r"\b[0-9a-f]{8,}\b")
 
 
 @dataclass(frozen=True)
@@ -78,6 +80,16 @@ class Outcome:
     played: tuple[bool, ...] = field(default=(), compare=False, repr=False)
     # The number of unplayed steps whose stored message or block does not decode.
     undecodable: int = field(default=0, compare=False, repr=False)
+    # For a replayed stall, lines with the last state and timers of each replica.
+    last_states: tuple[str, ...] = field(default=(), compare=False, repr=False)
+    # The letters by which the story calls blocks, by short hash.
+    letters: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
+
+    def with_letters(self, text: str) -> str:
+        """Return the text with the story's letter before each hash that has one, as in "A (5f0c1e2d3b4a)"."""
+        return _HEX_WORD.sub(
+            lambda found: f"{self.letters[found[0]]} ({found[0]})" if found[0] in self.letters else found[0], text
+        )
 
     @property
     def failed(self) -> bool:

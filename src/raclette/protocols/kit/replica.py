@@ -115,6 +115,10 @@ class Replica(Learner, DecidingEngine):
     """
 
     turns_lost = 0
+    not_shown: tuple[str, ...] = (
+        *("teller", "restored", "_own", "_latest", "_handlers", "_helper", "_adapting", "_at_tick"),
+        *("_idle_ticks", "_still", "_pause_max", "_turn", "_running", "_silent", "_expired", "_lost_since_final"),
+    )
 
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
         """Restore the replica. Raises ConfigError for bad parameters, StoreDamaged for unreadable records."""

@@ -30,6 +30,7 @@ class Core(CommitteeCore):
         *("parameters", "prepared", "progressed", "slots", "tip", "touched", "view", "view_changes", "voted", "window"),
     )
     committee: Committee
+    not_shown = ("touched", "progressed", "entered_view", "gave_up")
 
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
         # The base class provides `me` (PBFT-7), `persist` (PBFT-40), `frame` (PBFT-70) and `start` (PBFT-74).

@@ -4,6 +4,7 @@ from raclette.chain.header import Header
 from raclette.node.host import NewFinal, Notice
 from raclette.sim.checkers.contract import Base, ViewOf
 from raclette.sim.host import Host
+from raclette.sim.log import short_hash
 from raclette.sim.world import World
 
 
@@ -30,7 +31,7 @@ class Agreement(Base):
         while header is not None and header.number > checked_height:
             first_hash, first_node = self._first_finalised.setdefault(header.number, (header.hash, host.index))
             if first_hash != header.hash:
-                here, there = header.hash.hex()[:12], first_hash.hex()[:12]
+                here, there = short_hash(header.hash), short_hash(first_hash)
                 self.report(
                     world, host.index, f"height {header.number}: {here} final here, {there} at n{first_node:02d}"
                 )

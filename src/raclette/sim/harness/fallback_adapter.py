@@ -30,6 +30,7 @@ from raclette.sim.harness.invariants import Agreement, FinalityKept, Validity
 from raclette.sim.harness.replica import blocks_between
 from raclette.sim.harness.slots import UNITS_OF_LATENCY, slots_of
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
+from raclette.sim.hidden_runs import silenced
 
 # The attribute names that protocols use for a message's round.
 ROUNDS = ("view", "round", "iteration", "slot", "epoch", "term", "height")
@@ -119,6 +120,7 @@ class Profile(NamedTuple):
 
 
 @cache
+@silenced()
 def profile_of(protocol: Protocol) -> Profile:
     """Measure a protocol in a short run, once per process."""
     adapter = Plain(protocol.name)  # use only methods that need no profile, or this would recurse

@@ -30,6 +30,7 @@ from raclette.primitives.signing import SIGNATURE_BYTES
 from raclette.primitives.spelling import quoted
 from raclette.sim.harness.quorum_rules import require_signers, signers_of
 from raclette.sim.harness.world import Checker, Replica, Violation
+from raclette.sim.log import short_hash
 from raclette.store.memory import MemoryStore
 
 # Function that returns an engine's collections as (name, size, bound).
@@ -65,7 +66,7 @@ class Agreement(Checker):
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         first_hash = self.decided.setdefault(block.number, block.hash)
         if first_hash != block.hash:
-            here, there = block.hash.hex()[:12], first_hash.hex()[:12]
+            here, there = short_hash(block.hash), short_hash(first_hash)
             detail = f"height {block.number}: {replica.name} finalised {here}, another replica {there}"
             raise Violation("agreement", detail, replica.number)
         genesis = replica.chain.genesis

@@ -36,6 +36,7 @@ from raclette.engine.message import Message
 from raclette.primitives.errors import InvariantBroken
 from raclette.sim.harness.checker import Violation
 from raclette.sim.harness.recording import record
+from raclette.sim.log import inspector_of, short_hash
 
 if TYPE_CHECKING:
     from raclette.sim.harness.world import EngineWorld
@@ -247,9 +248,7 @@ class Replica:
             return ()
         world = self.world
         world.count(self, event)  # updates the run's digest, and detects a livelock
-        if world.sink is not None:
-            self._log(event)
-        effects: tuple[Effect, ...] = self.engine.handle(event)
+        effects: tuple[Effect, ...] = self.engine.handle(event) if world.sink is None else self._handle_logged(event)
         if world.trace is not None:
             world.trace.append((self.place, event, effects))
         adopted = False
@@ -273,15 +272,25 @@ class Replica:
             world.at(0, lambda: self.handle(Pending(self.clock)))  # transactions still wait on the new head
         return effects
 
+    def _handle_logged(self, event: Event) -> tuple[Effect, ...]:
+        self._log(event)
+        world, inspector = self.world, inspector_of(self.world.sink)
+        engine: Engine = self.engine
+        if inspector and inspector.introduce([(each.node_id, each.name) for each in world.instances]):
+            return inspector.run_step(world.now - world.start_time, self.place, engine, engine.handle, event)
+        return engine.handle(event)
+
     def _log(self, event: Event) -> None:
         """Log a timer or a fetched block. The world logs messages, since it knows when they were sent."""
         if isinstance(event, TimerFired):
             self.world.note(self, "timer", {"name": event.name})
         elif isinstance(event, BlockReceived):
-            self.world.note(self, "fetched", {"height": event.block.number, "block": event.block.hash.hex()[:12]})
+            self.world.note(self, "fetched", {"height": event.block.number, "block": short_hash(event.block.hash)})
 
     def _die_during(self, event: Event, executed: tuple[Effect, ...]) -> None:
         """Crash after these effects of the event."""
+        if inspector := inspector_of(self.world.sink):
+            inspector.interrupt(self.place, len(executed))
         for checker in self.world.checkers:
             try:
                 checker.interrupted(self, event, executed)
@@ -339,7 +348,7 @@ class Replica:
                 ancestor = self.chain.block(ancestor.parent_hash)
             self.disk.blocks.update((block.hash, block) for block in reversed(path))
         head = self.chain.head
-        world.note(self, "head", {"height": head.number, "block": head.hash.hex()[:12]}, (head,))
+        world.note(self, "head", {"height": head.number, "block": short_hash(head.hash)}, (head,))
 
     def _finalize(self, effect: Finalize) -> None:
         block_hash, certificate = effect.block_hash, effect.certificate
@@ -355,7 +364,7 @@ class Replica:
             for ancestor in blocks_between(self.chain, previous_height, block.number):
                 self.disk.write((ancestor, self.chain.certificate(ancestor.hash)))
             self.disk.write((block, certificate))
-        self.world.note(self, "final", {"height": block.number, "block": block_hash.hex()[:12]}, (block.header,))
+        self.world.note(self, "final", {"height": block.number, "block": short_hash(block_hash)}, (block.header,))
         self.world.on_finalize(self, block, certificate)
 
     def _set_search(self, effect: Seal | None) -> None:
@@ -371,7 +380,7 @@ class Replica:
             header = world.sealed(effect) if self._searches == search_number else None
             if header is not None:
                 self._set_search(None)
-                world.note(self, "found", {"height": header.number, "block": header.hash.hex()[:12]}, (header,))
+                world.note(self, "found", {"height": header.number, "block": short_hash(header.hash)}, (header,))
                 self.handle(Sealed(self.clock, header))
 
         duration = world.search_time(self, effect.target)

@@ -14,6 +14,7 @@ from raclette.primitives.units import MILLISECOND
 from raclette.protocols import Protocol, find_protocol
 from raclette.sim.harness.adapter import Adapter, find_adapter
 from raclette.sim.harness.world import Checker, EngineWorld, Replica
+from raclette.sim.hidden_runs import silenced
 
 NODES = 4
 # Isolated replicas are watched until they have signed messages in this many rounds, or this virtual time is up.
@@ -72,6 +73,7 @@ def slots_of(protocol: str) -> Slots | None:
 
 
 @cache
+@silenced()
 def _measure_cached(protocol: Protocol) -> Slots | None:
     adapter = find_adapter(protocol.name)
     try:

@@ -40,7 +40,7 @@ from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.sim import fixed_point
 from raclette.sim.harness.checker import Checker, Violation
 from raclette.sim.harness.replica import CHAIN_ID, Replica
-from raclette.sim.log import Entry, Witness
+from raclette.sim.log import Entry, Witness, short_hash
 
 EPOCH_S = 1_700_000_000  # the Unix time of genesis, at which the virtual clock starts
 # First numbers of the independent random streams: one for each directed link, and one for each instance's mining.
@@ -532,9 +532,9 @@ def describe(message: Message) -> str:
     parts = [f"{name}={value}" for name in names if isinstance(value := getattr(message, name, None), int)]
     header = getattr(message, "header", None)
     if header is not None:
-        parts.append(f"block={header.number}/{header.hash.hex()[:8]}")
+        parts.append(f"block={header.number}/{short_hash(header.hash)}")
     elif hasattr(message, "block_hash"):
-        parts.append(f"block={message.block_hash.hex()[:8]}")
+        parts.append(f"block={short_hash(message.block_hash)}")
     return ",".join(parts) or "-"
 
 

@@ -75,7 +75,13 @@ def play_forks(schedule: ForkSchedule, tactic: str, sink: Sink | None = None) ->
 def _with_step_report(outcome: Outcome, world: ForkWorld) -> Outcome:
     """Add which steps took effect (`played`), why others did not, and for a logged run a readable summary."""
     story = () if world.sink is None else world.story.lines()
-    return replace(outcome, story=story, unplayed=world.unplayed, played=world.played)
+    return replace(
+        outcome,
+        story=story,
+        letters=world.story.letters() if story else {},
+        unplayed=world.unplayed,
+        played=world.played,
+    )
 
 
 def spell_out(schedule: ForkSchedule) -> ForkSchedule:

@@ -5,6 +5,7 @@ index. A *word* is a signed message, whose `claim` is its signature, and a *note
 Either may *carry* words in its fields. A `BlockWord` is a proposal.
 """
 
+from collections import Counter
 from collections.abc import Sequence
 from string import ascii_uppercase
 from typing import Any, NamedTuple, TypeAlias
@@ -16,6 +17,7 @@ from raclette.primitives.signing import Claim
 from raclette.protocols.kit import BlockWord, Note, Quorum, Word
 from raclette.protocols.kit.field_encodings import hash_field_names
 from raclette.protocols.kit.words import UNSIGNED, carried_by, encoded_field_names
+from raclette.sim.log import short_hash
 
 _LINES_MAX = 100
 # What the story says of a carried word: its author, its round, and its kind and block.
@@ -41,6 +43,7 @@ class Story:
         self._ids, self.rounds_before = ids, 0
         self._letters: dict[bytes, str] = {}
         self._events: list[_Event] = []
+        self._restarts: Counter[tuple[int, int]] = Counter()
         # The signed words of each key, in the order of first occurrence, and the keys of carried words.
         self._versions: dict[_WordKey, list[Claim]] = {}
         self._carried: set[_WordKey] = set()
@@ -57,7 +60,7 @@ class Story:
             versions.append(word.claim)
         what = self._label(word)
         if isinstance(word, BlockWord):
-            what += f" ({word.header.hash.hex()[:8]}) on {self._letters.get(word.header.parent_hash, 'genesis')}"
+            what += f" ({short_hash(word.header.hash)}) on {self._letters.get(word.header.parent_hash, 'genesis')}"
         self._events.append(_Event(word.round - self.rounds_before, (place,), what, word))
 
     def add_stored_note(self, round: int, place: int, note: Note) -> None:
@@ -78,6 +81,16 @@ class Story:
     def add_final_block(self, round: int, place: int, header: Header) -> None:
         """Add a final block."""
         self.add_event(round, f"{self._letter(header.hash)} is FINAL at height {header.number}", place)
+
+    def add_restart(self, round: int, place: int) -> None:
+        """Add a restart. A further one of that replica in that round gets its own line."""
+        self._restarts[round, place] += 1
+        count = self._restarts[round, place]
+        self.add_event(round, "restart" if count == 1 else f"restart number {count}", place)
+
+    def letters(self) -> dict[str, str]:
+        """Return the blocks' letters by short hash."""
+        return {short_hash(block_hash): letter for block_hash, letter in self._letters.items()}
 
     def lines(self) -> tuple[str, ...]:
         """Return the first `_LINES_MAX` lines, in order of first occurrence."""

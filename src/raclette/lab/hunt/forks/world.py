@@ -317,7 +317,7 @@ class ForkWorld(EngineWorld):
 
     def _restart(self, replica: Replica) -> None:
         self.tally["crashes"] += 1
-        self.story.add_event(self.round, "restart", replica.place)
+        self.story.add_restart(self.round, replica.place)
         replica.crash(len(replica.disk.journal))  # the crash keeps all unsynced writes
         replica.start()
         self.submit(*self.submitted, to=[replica.place])  # the crash has lost its pending transactions

@@ -53,6 +53,7 @@ def play_probes(schedule: ProbeSchedule, tactic: str, sink: Sink | None = None) 
         nonzero_counts,
         digest,
         story=story,
+        letters=world.story.letters() if story else {},
         unplayed=tuple(world.unplayed),
         played=tuple(world.played),
         undecodable=world.undecodable,

@@ -43,6 +43,7 @@ from raclette.sim.harness import invariants
 from raclette.sim.harness.quorum_rules import require_weight, signers_of
 from raclette.sim.harness.seats import weigh
 from raclette.sim.harness.world import Checker, Replica, Violation
+from raclette.sim.log import short_hash
 
 # BAL-58: votes can make a node store extra candidates. Each costs its voters 1 / `VOTED_CANDIDATES_PER_HEIGHT` of the
 # total weight, and a voter can pay its weight once at each height.
@@ -198,7 +199,7 @@ class Rounds(Checker):
                     and vote not in votes_in(event)
                     and (reason := self._why_unjustified(replica, vote))
                 ):
-                    where = f"{vote.block_hash.hex()[:8]} in round {vote.round} at height {vote.height}"
+                    where = f"{short_hash(vote.block_hash)} in round {vote.round} at height {vote.height}"
                     raise Violation("rounds", f"{replica.name} votes for {where}, but {reason}", replica.number)
 
     def _why_unjustified(self, replica: Replica, vote: Vote) -> str:

@@ -1,0 +1,108 @@
+"""An engine's state as *rows*: a path such as `core.slots[3].prepares`, and the text of the value there."""
+
+from collections import deque
+from collections.abc import Iterator
+from copy import copy
+from typing import Any
+
+from pydantic import BaseModel
+
+from raclette.protocols.kit.messaging import Speaker
+from raclette.sim.hidden_runs import silenced
+from raclette.sim.inspection.values import (
+    CUT,
+    HIDDEN,
+    MAPPINGS,
+    ValueWriter,
+    attributes_of,
+    is_secret,
+    newest,
+    unreadable,
+)
+
+ROWS_MAX = 400
+_SCALARS = (int, str, bytes, float, type(None))
+
+
+def state_of(engine: Any, writer: ValueWriter) -> dict[str, str]:
+    """Return the engine's rows. Never raises, and leaves the engine as it is."""
+    rows = {"round": _round_of(engine, writer)} if isinstance(engine, Speaker) else {}
+    paths: dict[int, str] = {}  # by `id`, where each object was first met
+    # Breadth first, so that an object gets its shortest path, and a cut spares the engine's own attributes.
+    waiting: deque[tuple[str, Any]] = deque([("", engine)])
+    while waiting and len(rows) + len(paths) < ROWS_MAX:
+        path, value = waiting.popleft()
+        if id(value) in paths:
+            if not _is_wiring(path, paths[id(value)]):
+                rows[path] = f"the same as {paths[id(value)]}"
+            continue
+        try:
+            parts = None if isinstance(value, _SCALARS) else _parts_of(path, value, writer)
+        except Exception as error:
+            rows[path] = unreadable(error)
+            continue
+        if parts is None:
+            rows[path] = value if isinstance(value, _Notice) else writer.text(value)
+        else:
+            paths[id(value)] = path
+            waiting += parts
+    if waiting:
+        rows[CUT] = f"{CUT} the state is too large, so its deepest parts are left out"
+    return rows
+
+
+class _Notice(str):
+    """A text that stands in for a value."""
+
+    __slots__ = ()
+
+
+def _round_of(engine: Speaker, writer: ValueWriter) -> str:
+    """Return a kit protocol's `round`. It is read from a copy, since that property may update attributes."""
+    try:
+        with silenced():
+            return writer.text(copy(engine).round)
+    except Exception as error:
+        return unreadable(error)
+
+
+def _is_wiring(path: str, first_path: str) -> bool:
+    """Return whether one part of an engine merely refers to the engine or another part, as `timers.core` does."""
+    name, first_name = (each.rpartition(".")[2].lstrip("_") for each in (path, first_path))
+    return not first_path or name == first_name
+
+
+def _parts_of(path: str, value: Any, writer: ValueWriter) -> list[tuple[str, Any]] | None:
+    """Return the paths and values of the parts that get their own rows; None if the value fits one row."""
+    if isinstance(value, MAPPINGS):
+        pairs, omitted = newest(value.items())
+        if all(type(item) in _SCALARS for _, item in pairs):
+            return None
+        parts = [(f"{path}[{writer.text(key)}]", _Notice(HIDDEN) if is_secret(key) else item) for key, item in pairs]
+        size = f"{len(value):,} {'entry' if len(value) == 1 else 'entries'}"
+        cut = f" {CUT} the first {omitted:,} are left out" if omitted else ""
+        summary = [(path, _Notice(size + cut))] if omitted or not path.endswith("]") else []
+        return [*summary, *reversed(parts)]  # the newest first, so that a cut spares them
+    # Messages, certificates and other immutable records are hashed by their content, and change only as a whole.
+    hash_function: object = type(value).__hash__
+    is_immutable = hash_function not in (None, object.__hash__)
+    attributes = None if is_immutable else attributes_of(value)
+    return None if attributes is None else list(_state_among(attributes, f"{path}." if path else ""))
+
+
+def _state_among(attributes: dict[str, Any], prefix: str) -> Iterator[tuple[str, Any]]:
+    for name, item in attributes.items():
+        if is_secret(name):
+            yield prefix + name, _Notice(HIDDEN)
+        elif type(item) in _SCALARS or not _is_equipment(item):
+            yield prefix + name, item
+
+
+def _is_equipment(value: Any) -> bool:
+    """Return whether this is a function, a table of functions, the parameters, the chain, a signer or a codec."""
+    if type(value) is dict:
+        return callable(next(iter(value.values()), None))
+    kind = type(value)
+    is_codec = hasattr(kind, "decode") and kind.__name__.endswith("Codec")
+    is_service = hasattr(kind, "canonical") or hasattr(kind, "public_key")
+    return is_codec or is_service or (callable(value) and not issubclass(kind, type)) or BaseModel in kind.__mro__
