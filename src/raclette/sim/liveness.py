@@ -203,8 +203,11 @@ def _linked_groups(graph: Graph, nodes: Collection[int], effects: Sequence[Effec
         yield group
 
 
-def advise_longer_run(violations: Sequence[dict[str, Any]], key: str) -> None:
+def advise_longer_run(violations: Sequence[dict[str, Any]], key: str, *, has_liars: bool = False) -> None:
     """Add to a report's failure of liveness that the scenario's `key` may be too low, unless more time cannot help."""
     is_only_stalled = violations and all(violation["checker"] in ("liveness", "progress") for violation in violations)
     if is_only_stalled and not violations[0]["detail"].startswith((NO_QUORUM, "nodes [")):
-        violations[0]["detail"] += f"; the run may be too short for its network: raise {key} or the protocol's timeouts"
+        advice = f"the run may be too short for its network: raise {key} or the protocol's timeouts"
+        if has_liars:
+            violations[0]["detail"] += "; liars and faulty nodes together may have exceeded what the protocol tolerates"
+        violations[0]["detail"] += f"; {'or ' if has_liars else ''}{advice}"

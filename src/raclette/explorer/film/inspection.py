@@ -37,7 +37,9 @@ def inspector_data(
     ]
     honest_steps = [step for step in inspector.steps if step.node not in liars] or inspector.steps
     culprit = _breaking_step(inspector.steps, broken[0]) if broken else None
-    opening = culprit or honest_steps[-1 if broken else 0]
+    # A stall ends with retransmissions; what matters is the last change before them.
+    changing = [step for step in honest_steps if step.changes] or honest_steps
+    opening = culprit or changing[-1 if broken else 0]
     position = next(number for number, step in enumerate(shown[opening.node].steps) if step is opening)
     return {
         "notice": inspector.notice,

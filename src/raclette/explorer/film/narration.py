@@ -374,10 +374,12 @@ class Narrator:
         for (time, what), group in groupby(self._scenes.news, key=lambda entry: (entry.time, entry.what)):
             entries = list(group)
             if what == "partition":
-                is_partitioned = True
                 sides = sorted({tuple(entry.detail["with"]) for entry in entries})  # "with": the nodes on one side
+                if len(sides) == 1 and len(sides[0]) == self._node_count:
+                    continue
+                is_partitioned = True
                 first, *others = (self.name_actors(side) for side in sides)
-                rest = ", ".join(f"{other} on another" for other in others)
+                rest = ", ".join(f"{other} on another" for other in others) or "the others on another"
                 how = " in one direction" if entries[0].detail.get("one_way") else ""
                 yield Step(time, f"The network is partitioned{how}: {first} on one side, {rest}.", Weight.TURN)
             elif what == "heal":

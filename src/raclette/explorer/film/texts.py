@@ -181,7 +181,7 @@ PROPERTIES: Mapping[str, str] = {
     "leaders": "A node led out of turn",
     "patience": "A node's leader timeout is too long or too short",
     "rules": "A rule differs from its specification at a boundary value",
-    "view-base": "A new leader left out what had been decided before",
+    "view-base": "A change of leader may lose what was decided before",
     "equivocation": "An honest node equivocated",
     "horizon": "A node was wrong about whether it is current",
     "left-behind": "An honest node was left behind for good",

@@ -121,7 +121,8 @@ def run_seed(
         result = replace(result, agreed=False, violations=[no_progress])
     report = result.to_json()
     if not resolved.beyond:
-        advise_longer_run(report["violations"], "stop.settle" if scenario.fidelity == "full" else "stop.limit")
+        key = "stop.settle" if scenario.fidelity == "full" else "stop.limit"
+        advise_longer_run(report["violations"], key, has_liars=bool(scenario.liars))
     if run_record is not None and resolved.beyond:  # the reason as text; empty within the tolerance
         run_record.conditions.caveats.append(resolved.beyond)
     metrics = measure(scenario.metrics, report, run_record, race=is_race) if run_record is not None else {}

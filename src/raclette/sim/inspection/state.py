@@ -26,7 +26,7 @@ _SCALARS = (int, str, bytes, float, type(None))
 
 def state_of(engine: Any, writer: ValueWriter) -> dict[str, str]:
     """Return the engine's rows. Never raises, and leaves the engine as it is."""
-    rows = {"round": _round_of(engine, writer)} if isinstance(engine, Speaker) else {}
+    rows = _rounds_of(engine, writer) if isinstance(engine, Speaker) else {}
     paths: dict[int, str] = {}  # by `id`, where each object was first met
     # Breadth first, so that an object gets its shortest path, and a cut spares the engine's own attributes.
     waiting: deque[tuple[str, Any]] = deque([("", engine)])
@@ -57,13 +57,14 @@ class _Notice(str):
     __slots__ = ()
 
 
-def _round_of(engine: Speaker, writer: ValueWriter) -> str:
-    """Return a kit protocol's `round`. It is read from a copy, since that property may update attributes."""
+def _rounds_of(engine: Speaker, writer: ValueWriter) -> dict[str, str]:
+    """Return the rounds that a kit protocol computes. They are read from a copy, since that may update attributes."""
     try:
         with silenced():
-            return writer.text(copy(engine).round)
+            twin = copy(engine)
+            return {"round": writer.text(twin.round), "round_of(final)": writer.text(twin.round_of(twin.final))}
     except Exception as error:
-        return unreadable(error)
+        return {"round": unreadable(error)}
 
 
 def _is_wiring(path: str, first_path: str) -> bool:
