@@ -2,7 +2,8 @@
 
 import pytest
 from members import Member, network_up
-from treasury_walk import OPTIONS, check, join, link_in, visit
+from test_treasury_page import alice_of
+from treasury_walk import OPTIONS, check, join, link_in, sign_in, visit
 from waiting import eventually
 
 from raclette.chain.presets import sample_key
@@ -106,3 +107,22 @@ def test_links_reach_the_account_when_encoded_or_pasted(network, tmp_path):
         maria.use("Preview", "already paid this request")
         paste(request.replace(network.page, "https://club.example"), "belongs to another page")
         paste(invitation(network, amount=5), "Joining makes another one")
+
+
+def test_recovered_member_learns_what_the_earlier_key_has_done(tmp_path):
+    options = ("-n1", *OPTIONS, "--recovery=1s")
+    with network_up(tmp_path / "network", *options) as network, Member(tmp_path / "phone") as phone:
+        for name in ("budget", "statutes"):
+            network.run("election", "open", name, f"New {name}?", "-cYes", "-cNo", "-vbob,carol")
+        network.run("election", "vote", "budget", "Yes", "--from=bob")
+        network.run("wallet", "new", "spare")
+        network.run("permissions", "revoke", "bob", "organise")
+        network.run("treasury", "recover", "bob", "spare", "--yes")
+        eventually(lambda: not network.attempt("treasury", "claim", "--from=spare", "--yes").returncode, "the claim")
+        keystore, passphrase = alice_of(network)
+        sign_in(phone, network.page, keystore.replace("alice.json", "spare.json"), passphrase)
+        phone.use("Votes", "already voted with your earlier key", "Only your earlier key is on the list")
+        check(phone, "recovered-voter")
+        network.run("election", "add-voters", "statutes", "-vspare")
+        eventually(lambda: "Only your earlier key" not in phone.text(), "the new enrolment")
+        phone.sees("0 of 2 voted", "1 of 2 voted")

@@ -194,6 +194,10 @@ class Reader:
             raise NotFound("This node has no state yet: it is still joining the network. Try again later.")
         return self._state
 
+    def tally(self, election: str) -> Any:
+        """Return an election's tally, in which a member with several keys is one voter; None if there is none."""
+        return self.query_ledger("member_tally", election) or self.query_ledger("tally", election)
+
     def query_ledger(self, path: str, *arguments: Any) -> Any:
         """Run the query `path` of the ledger (the chain's state machine) at the head; None if it has no such query."""
         try:

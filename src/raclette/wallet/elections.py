@@ -5,6 +5,7 @@ their transactions through the argument `keep`, so that a repeated command does 
 """
 
 from collections.abc import Awaitable, Callable, Sequence
+from typing import Any
 
 from raclette.ledgers.poll.actions import Action, Enrol, sign_action
 from raclette.ledgers.poll.limits import VOTERS_PER_ACTION_MAX
@@ -54,16 +55,19 @@ def enrolment_steps(client: RpcClient, key: AccountKey, election: str, voters: S
 
 async def not_enrolled(client: RpcClient, election: str, voters: Sequence[bytes]) -> list[bytes]:
     """Return the voters that the election lacks at the head; all if it does not exist. Raises RpcError."""
-    missing = []
-    for start in range(0, len(voters), _BATCH):
-        part = voters[start : start + _BATCH]
-        queries = [("ballot", [election, "0x" + voter.hex()]) for voter in part]
+    ballots = await query_in_batches(client, "ballot", [[election, "0x" + voter.hex()] for voter in voters])
+    return [voter for voter, ballot in zip(voters, ballots, strict=True) if ballot is None]
+
+
+async def query_in_batches(client: RpcClient, query: str, arguments: Sequence[list[str]]) -> list[Any]:
+    """Run a query once for each list of arguments. A call that fails in its batch is repeated alone."""
+    answers = []
+    for start in range(0, len(arguments), _BATCH):
+        part = arguments[start : start + _BATCH]
         try:
-            ballots = await client.batch([("raclette_query", query) for query in queries])
+            results = await client.batch([("raclette_query", (query, one)) for one in part])
         except RpcError as error:  # the node accepts no batch of this size
-            ballots = [error] * len(part)
-        for voter, query, ballot in zip(part, queries, ballots, strict=True):
-            # Repeat a failed query alone. The query `ballot` returns None for a voter who is not enrolled.
-            if (await client.call("raclette_query", *query) if isinstance(ballot, RpcError) else ballot) is None:
-                missing.append(voter)
-    return missing
+            results = [error] * len(part)
+        for one, result in zip(part, results, strict=True):
+            answers.append(await client.call("raclette_query", query, one) if isinstance(result, RpcError) else result)
+    return answers

@@ -114,7 +114,7 @@ class Names:
         return (
             _first_key([one for one in self._wallet_accounts if one.address == address])
             or _parse_public_key(
-                await self._call_if_supported("raclette_query", "public_key", [checksum_address(address)])
+                await call_if_supported(self._client, "raclette_query", "public_key", [checksum_address(address)])
             )
             or _first_key((await self._peers()).announcing(address))
         )
@@ -123,7 +123,7 @@ class Names:
         """Return an account's name in the wallet, directory or listed peers, in that order; it may need a `label`."""
         if own := self._wallet_name_of(address):
             return own
-        account = await self._call_if_supported("raclette_query", "account", [checksum_address(address)])
+        account = await call_if_supported(self._client, "raclette_query", "account", [checksum_address(address)])
         if isinstance(account, dict) and account.get("name"):  # a custom ledger's query may answer anything
             return str(account["name"])
         return next((peer.name for peer in (await self._peers()).announcing(address)), None)
@@ -167,7 +167,7 @@ class Names:
 
     async def _in_directory(self, name: str) -> list[Meaning]:
         key = name_key(name)
-        entry = await self._call_if_supported("raclette_query", "whois", [key])
+        entry = await call_if_supported(self._client, "raclette_query", "whois", [key])
         if entry is None:
             return []
         with refusing_malformed("the query whois", DecodeError):
@@ -206,19 +206,10 @@ class Names:
 
     async def _peers(self) -> PeerNames:
         if self._peer_names is None:
-            status = await self._call_if_supported("raclette_status") or {}
+            status = await call_if_supported(self._client, "raclette_status") or {}
             with refusing_malformed("raclette_status", DecodeError):
                 self._peer_names = PeerNames(status.get("host", {}))
         return self._peer_names
-
-    async def _call_if_supported(self, method: str, *parameters: Any) -> Any:
-        """Return a call's result; None if the port lacks the method, or the ledger the query. Raises RpcError."""
-        try:
-            return await self._client.call(method, *parameters)
-        except RpcError as error:
-            if _is_unsupported(error):
-                return None
-            raise
 
     async def _unknown_name_error(self, who: str) -> UnknownAccount:
         if (await self._peers()).has_tracker:
@@ -238,6 +229,16 @@ class Names:
             if known := [one for one, owner in zip(names, owners, strict=True) if isinstance(owner, dict)]:
                 return f'; did you mean "{known[0]}"?'
         return ""
+
+
+async def call_if_supported(client: RpcClient, method: str, *parameters: Any) -> Any:
+    """Return a call's result; None if the port lacks the method, or the ledger the query. Raises RpcError."""
+    try:
+        return await client.call(method, *parameters)
+    except RpcError as error:
+        if _is_unsupported(error):
+            return None
+        raise
 
 
 def _is_unsupported(error: RpcError) -> bool:

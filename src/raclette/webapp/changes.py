@@ -61,6 +61,8 @@ class PageChanges:
             ballot = query_head(context, "ballot", tally["id"], address) if takes_public_votes else None
             # A non-voter has no ballot record. A voter's has the standing "enrolled" until the vote is cast.
             may_vote = ballot is not None and ballot["standing"] == "enrolled"
+            if may_vote and has_treasury(context):
+                may_vote = not (query_head(context, "earlier_ballot", tally["id"], address) or {}).get("voted")
             elections.append({"id": tally["id"], "mayVote": may_vote})
         return elections
 

@@ -25,7 +25,7 @@ from raclette.cli.sending import Sender, gas_price_source, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
 from raclette.cli.signing_commands import signs
 from raclette.primitives.errors import ConfigError, Refused
-from raclette.primitives.keys import address_of, checksum_address
+from raclette.primitives.keys import address_of, checksum_address, key_and_address
 from raclette.primitives.shared_file import KEYS_MAX, SharedFile
 from raclette.primitives.spelling import bare
 from raclette.primitives.text import sendable
@@ -35,6 +35,7 @@ from raclette.wallet import operations, sharing
 from raclette.wallet.client import RpcClient, RpcError
 from raclette.wallet.download import Downloader, parse_link
 from raclette.wallet.folder import Wallet
+from raclette.wallet.members import current_members
 from raclette.wallet.received_files import Destination
 
 Entry = Annotated[
@@ -103,6 +104,7 @@ def share(
         await sharing.require_ledger(client)
         lookup = names_at(client, user_wallet)
         public_keys = [await sharing.reader_key(lookup, name) for name in names]
+        await current_members(client, [key_and_address(public_key)[1] for public_key in public_keys])
         chain_id = await operations.chain_id(client)
         digest, size = sharing.hash_of(file)
         is_newly_stored = False

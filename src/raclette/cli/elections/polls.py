@@ -43,7 +43,7 @@ from raclette.cli.elections.secret import organiser, preview, results, terms, vo
 from raclette.cli.elections.secret.desk import earlier_election
 from raclette.cli.elections.secret.secret_input import read_link
 from raclette.cli.elections.secret.voter import vote_secret
-from raclette.cli.elections.voters import Voters, VotersFile, addresses_of, listed_voters
+from raclette.cli.elections.voters import Voters, VotersFile, addresses_of, having_voted, listed_voters
 from raclette.cli.keystores import signing_key
 from raclette.cli.links import page_of
 from raclette.cli.options import given, refuse
@@ -69,6 +69,8 @@ from raclette.wallet.client import RpcClient, RpcError
 from raclette.wallet.elections import action_step, enrolment_steps, not_enrolled
 from raclette.wallet.folder import Wallet
 from raclette.wallet.kept_ballots import keep_seed, make_salt, new_seed, read_salts
+from raclette.wallet.members import voted_earlier
+from raclette.wallet.names import call_if_supported
 from raclette.wallet.rpc_errors import Unreachable
 from raclette.wallet.secret_elections.electorate import with_electorate
 from raclette.wallet.secret_elections.links import VOTER
@@ -245,6 +247,10 @@ def vote(
         chain_id = await operations.chain_id(client)
 
         async def make_action(_: StepRecorder) -> Action:
+            if voted := await voted_earlier(client, election, [key.address]):
+                raise Refused(
+                    "duplicate-vote", f"you have voted in {election} with your earlier key, {voted[key.address]}"
+                )
             if not sealed:
                 return Vote(name, number)
             seed = new_seed()
@@ -347,7 +353,13 @@ def tally(
         if (status := await _query_secret(client, "election", election)) is not None:
             # Secret ballots: add "electorate", which describes the list of voters and its corrections.
             return await with_electorate(Session(client, election), status, warn), None
-        return await _fetch_election(client, election, "tally"), await _fetch_deadline(client, election)
+        # A search of all recoveries has no proof, so with --verify the tally counts enrolled keys.
+        by_member = (
+            None
+            if verify or fingerprint
+            else await call_if_supported(client, "raclette_query", "member_tally", [election])
+        )
+        return by_member or await _fetch_election(client, election, "tally"), await _fetch_deadline(client, election)
 
     reader = Reader(rpc, wallet, verify, fingerprint)
     counts, deadline = reader.run(work)
@@ -612,13 +624,17 @@ def add_voters(
 
     async def work(client: RpcClient, key: AccountKey) -> dict[str, Any]:
         await _query(client, "elections")  # raises if the chain has no elections
-        addresses = await addresses_of(client, Wallet(wallet), listed)
+        members = await addresses_of(client, Wallet(wallet), listed)
+        voted = await having_voted(client, election, members)
+        addresses = [address for address in members if address not in voted]
+        if not addresses:
+            return {"voters": len(members), "new": 0}
         new = len(await not_enrolled(client, election, addresses))
         steps = enrolment_steps(client, key, election, addresses)
         result = await _await_enrolment(
             client, election, addresses, sending.send(client, key, (election, addresses), *steps)
         )
-        return result | {"new": new}
+        return result | {"voters": len(members), "new": new}
 
     result = _run_with_key(sending, sender, rpc, work)
     new = result["new"]

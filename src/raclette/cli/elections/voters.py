@@ -1,21 +1,22 @@
 """The options `--voter` and `--voters`, and their conversion to account addresses for the commands in `polls`."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 
 from raclette.cli.names import names_at
 from raclette.cli.summaries import print_notes
-from raclette.primitives.errors import ConfigError, DecodeError
+from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.keys import parse_address
 from raclette.primitives.spelling import bare
 from raclette.primitives.tables import listing
 from raclette.store.table_files import read_table
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
+from raclette.wallet.members import current_members, voted_earlier
 from raclette.wallet.voter_lists import voters_in
 
 _SEPARATORS = re.compile(r"[\s,;]+")
@@ -39,7 +40,7 @@ def listed_voters(typed: Sequence[str] | None, file: Path | None) -> list[str]:
 
 
 async def addresses_of(client: RpcClient, wallet: Wallet, listed: Sequence[str]) -> list[bytes]:
-    """Resolve voters to distinct addresses. Raises ConfigError for an unknown name."""
+    """Resolve voters to distinct addresses. Raises ConfigError for an unknown name, Refused for a retired key."""
     first_spelling: dict[bytes, str] = {}
     repeated = []
     names = names_at(client, wallet, is_bulk=True)
@@ -53,4 +54,30 @@ async def addresses_of(client: RpcClient, wallet: Wallet, listed: Sequence[str])
         first_spelling.setdefault(address, voter)
     if repeated:
         print_notes([f"these voters repeat an account, which is counted once: {listing(repeated)}"])
+    _check_standing(await current_members(client, list(first_spelling)))
     return list(first_spelling)
+
+
+def _check_standing(members: Sequence[dict[str, Any]]) -> None:
+    """Refuse the new key of an unfinished recovery, which would give its member two votes. Name suspended members."""
+    for member in members:
+        if member["status"] == "new" and (recovery := member["recovery"]) and recovery["open"]:
+            raise Refused(
+                "too-early",
+                f"{member['address']} is the new key in the unfinished recovery of "
+                f"{recovery['name'] or recovery['old']}; add this voter after the account has been claimed",
+            )
+    if suspended := [member["name"] or member["address"] for member in members if member["status"] == "suspended"]:
+        print_notes([f"these members are suspended, and cannot vote until that ends: {listing(suspended)}"])
+
+
+async def having_voted(client: RpcClient, election: str, voters: Sequence[bytes]) -> Collection[bytes]:
+    """Return the members whose earlier key has voted, and tell the organiser."""
+    voted = await voted_earlier(client, election, voters)
+    if voted is None:
+        print_notes(["this node's release cannot tell whether a member has voted before a recovery; upgrade the node"])
+    elif voted:
+        members = await current_members(client, list(voted))
+        names = listing([member["name"] or member["address"] for member in members])
+        print_notes([f"these members have voted with the key before their recovery, and get no second vote: {names}"])
+    return voted or ()

@@ -28,7 +28,7 @@ async def show_many(reader: Reader) -> PageContent:
     names = reader.query_ledger("elections")
     if names is None:  # the ledger has no such query
         raise NotFound(f"This chain has no elections: its ledger is {reader.view.ledger.name}.")
-    tallies = [reader.query_ledger("tally", name) for name in names[::-1][:ELECTIONS_MAX]]
+    tallies = [reader.tally(name) for name in names[::-1][:ELECTIONS_MAX]]
     secret_names, start = [], 0
     while start is not None and (page := reader.query_ledger("secret_elections", start)):
         secret_names += page["entries"]
@@ -53,7 +53,7 @@ async def show_one(reader: Reader, name: str) -> PageContent:
             "electorate": electorate_lines(status),
         }
         return PageContent("secret_election.html", status["title"], secret_values)
-    tally = reader.query_ledger("tally", name)
+    tally = reader.tally(name)
     if tally is None:
         raise NotFound(f"There is no election {name[:80]!r} here.")
     election = reader.query_ledger("election", name)

@@ -36,7 +36,7 @@ async def tally(reader: Reader, name: str) -> PageContent:
     notes = [reader.horizon.note] if reader.horizon.note else []
     if (status := await reader.secret_election(name)) is not None:
         return PageContent("", download=(f"tally-{status['id']}.csv", secret_tally_csv(with_results(status), notes)))
-    public_tally = reader.query_ledger("tally", name)
+    public_tally = reader.tally(name)
     if public_tally is None:
         raise NotFound(f"There is no election {name[:80]!r} here.")
     return PageContent("", download=(f"tally-{public_tally['id']}.csv", tally_csv(with_results(public_tally), notes)))

@@ -86,7 +86,7 @@ async def require_phase(session: Session, key: AccountKey, *phases: str) -> dict
         raise Refused(
             "no-organiser",
             f"the organiser of {session.name} is {status['organiser']}, and only that account may do this; choose it "
-            "with --from",
+            "with --from. A recovery does not move an election to the new key",
         )
     if status["phase"] not in phases:
         message = f"{session.name} is in the phase {status['phase']}, but this command needs {' or '.join(phases)}"

@@ -23,11 +23,11 @@ from raclette.chain.dict_state import DictState
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, owners_of, quantity
 from raclette.chain.ledger import BlockContext, Execution, StateReader, StateWriter, Transaction
 from raclette.chain.receipt import Receipt
-from raclette.ledgers.accounts import check_keys, read_flag
+from raclette.ledgers.accounts import address_argument, check_keys, read_flag
 from raclette.ledgers.bank.account import encode_account
 from raclette.ledgers.bank.bank import SUPPLY_WEI_MAX
 from raclette.ledgers.community.community import Community
-from raclette.ledgers.community.treasury import effects, queries, records
+from raclette.ledgers.community.treasury import effects, queries, records, voters
 from raclette.ledgers.community.treasury.actions import (
     RESERVE,
     Action,
@@ -207,6 +207,20 @@ class TreasuryCommunity(Community):
 
     def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
         """Answer a query of the treasury or of `Community`. Raises Misuse."""
+
+        def ballot_of(account: bytes) -> Any:
+            return self.query("ballot", [arguments[0], f"0x{account.hex()}"], state)
+
+        match path, *arguments:
+            case "member_tally", _:
+                tally = super().query("tally", arguments, state)
+                return (
+                    voters.member_tally(tally, ballot_of, state)
+                    if tally and self.settings.recovery_seconds is not None
+                    else tally
+                )
+            case "earlier_ballot", _, account:
+                return voters.earlier_ballot(address_argument(account), ballot_of, state)
         if path in queries.QUERIES:
             return queries.answer(self.settings, path, arguments, state)
         return super().query(path, arguments, state)

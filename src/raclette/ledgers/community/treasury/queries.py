@@ -29,13 +29,15 @@ QUERIES = {
     "member": "an address",
     "members": "the index of the first member to list (0 or more)",
     "invitations": f"1 to {TICKETS_MAX} addresses of tickets",
+    "member_tally": "an election's name",
+    "earlier_ballot": "an election's name and an address",
 }
 # Reason code of `require_open_invitation`'s refusal -> the invitation's status.
 _STATUS_BY_REASON = {"invitation-used": "used", "invitation-withdrawn": "withdrawn"}
 
 
 def answer(settings: Settings, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
-    """Answer one of `QUERIES`. Raises Misuse."""
+    """Answer one of `QUERIES`, except those that `voters` answers. Raises Misuse."""
     match path, *arguments:
         case ("treasury",):
             return settings.section() | _totals(state)  # `section` gives the settings as genesis has them

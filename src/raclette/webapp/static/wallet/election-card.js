@@ -3,8 +3,10 @@ import { notesOf, resultOf } from "../booth/standings.js";
 import { banner } from "../lib/components.js";
 import { h } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
+import { query } from "../lib/rpc.js";
 import { formatShare, number, t } from "../lib/texts.js";
 import { fullTime } from "./home.js";
+import { can, session } from "./session.js";
 
 /**
  * @typedef {object} Election
@@ -17,9 +19,25 @@ import { fullTime } from "./home.js";
  * @property {number | null} [closes_at]
  * @property {{counts: Record<string, number>, enrolled: number, cast: number, unrevealed: number, final: boolean}} tally
  * @property {{standing: string, choice: string | null} | null} ballot
+ * @property {{voted: boolean} | null} earlier The enrolment of a key from which this account was recovered.
  */
 
 const PHASES = { pending: t("Not open yet"), voting: t("Open"), revealing: t("Revealing"), closed: t("Closed") };
+
+/**
+ * @param {string} id
+ * @returns {Promise<Election>}
+ */
+export async function readElection(id) {
+  const hasMembers = can("treasury");
+  const [election, tally, ballot, earlier] = await Promise.all([
+    query("election", id),
+    query(hasMembers ? "member_tally" : "tally", id),
+    query("ballot", id, session.key.address),
+    hasMembers ? query("earlier_ballot", id, session.key.address) : null,
+  ]);
+  return { ...election, tally, ballot, earlier };
+}
 
 /** @param {Election} election */
 function resultParts({ choices, tally, ballot }) {
@@ -47,7 +65,10 @@ function resultParts({ choices, tally, ballot }) {
 }
 
 /** @param {Election} election */
-function noticeOf({ id, phase, secret, ballot }) {
+function noticeOf({ id, phase, secret, ballot, earlier }) {
+  if (earlier?.voted) return banner("info", t("You have already voted with your earlier key. Each member votes once."));
+  if (earlier && !ballot)
+    return banner("info", t("Only your earlier key is on the list of voters. Ask the organiser to add you again."));
   if (!secret)
     return !ballot && banner("info", t("You are not on the list of voters. Give your name to the organiser."));
   const reveal = [t("Reveal your vote now, or it does not count:"), " ", h("code", `raclette election reveal ${id}`)];

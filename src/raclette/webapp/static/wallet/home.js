@@ -127,7 +127,7 @@ function openDetails(item) {
   const opened = sheet(headingOf(item)?.title ?? directionOf(item),
     amount !== 0n && h(".stack.tight.centre.large", peer && identicon(peer), h("p.sum", signed(amount, showAmount))),
     facts(act && [t("Election"), h("span", { translate: "no" }, act.election)], author && [t("From"), labelOf(author)], author && [t("Address"), h("code", author)],
-      peer && [isOwn || kind === "call" ? t("To") : t("From"), peerTitle(peer)], peer && [t("Address"), h("code", peer)], text && [t("Message"), h("p.text", { translate: "no" }, text)],
+      peer && [(isOwn || kind === "call") && amount <= 0n ? t("To") : t("From"), peerTitle(peer)], peer && [t("Address"), h("code", peer)], text && [t("Message"), h("p.text", { translate: "no" }, text)],
       [t("Status"), STATES[state] ?? (state === "safe" ? t("Confirmed by later blocks") : t("Final"))], time && [t("Time"), fullTime(time)], block && [t("Block"), block], fee > 0n && [t("Fee"), showAmount(fee)]),
     copyable(hash, t("Copy transaction hash")), record && choicesOf(actOf(record, () => opened.close())));
 }

@@ -12,7 +12,7 @@ import { can, refresh, session, showsVotes } from "./session.js";
 const PAGE = 20;
 let elections = null, wanted = PAGE, count = 0, unfinished = [], readFor;
 
-const mayVote = ({ phase, secret, ballot }) => phase === "voting" && !secret && ballot?.standing === "enrolled";
+const mayVote = ({ phase, secret, ballot, earlier }) => !earlier?.voted && phase === "voting" && !secret && ballot?.standing === "enrolled";
 export const openBallots = () => unfinished.filter(one => one.mayVote).length;
 
 session.pollers.push(async () => {
@@ -21,13 +21,10 @@ session.pollers.push(async () => {
   unfinished = await call("page_ballots", session.key.address);
   if (!showsVotes()) return;
   const ids = await query("elections");
-  const read = async id => {
-    const [election, tally, ballot] = await Promise.all([query("election", id), query("tally", id), query("ballot", id, session.key.address)]);
-    return { ...election, tally, ballot };
-  };
+  const { readElection } = await import("./election-card.js");
   const closed = id => elections?.find(election => election.id === id && election.tally.final);
   const shown = new Set([...ids.slice(-wanted), ...unfinished.map(one => one.id)]);
-  elections = await Promise.all(ids.filter(id => shown.has(id)).reverse().map(id => closed(id) ?? read(id)));
+  elections = await Promise.all(ids.filter(id => shown.has(id)).reverse().map(id => closed(id) ?? readElection(id)));
   count = ids.length;
 });
 
