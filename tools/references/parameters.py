@@ -43,7 +43,12 @@ written into their file: the tables show it as "new networks".
 
 ## Genesis file
 
-Numbers may be JSON integers, decimal strings or `0x` strings."""
+Numbers may be JSON integers, decimal strings or `0x` strings. The exception is `storage`: as in geth, a quoted slot or
+value is always hexadecimal, so `"1000"` means 4096. A node warns of such a word, and of sample accounts, whose keys are
+public.
+
+A node with an empty database refuses a malformed address or a repeated slot. If a chain has already begun with such a
+file, keep the file: its nodes only warn, and `raclette join` adds new ones."""
 
 # Key: default, meaning.
 _GENESIS = {

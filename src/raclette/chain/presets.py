@@ -17,6 +17,9 @@ from raclette.primitives.units import ETHER
 # The owners of the preset "bank", and the balance of each. `sample_key` accepts higher indices too.
 SAMPLE_ACCOUNTS = 1_000
 SAMPLE_BALANCE = 100 * ETHER
+# The `extraData` of block 0 in the networks of `raclette up`. It has the same length as the default value, since
+# protocols parse this field.
+SAMPLE_MARK = b"Test net"
 # Total balance of the presets with few, rich owners.
 RICH_TOTAL = 1_000_000 * ETHER
 
@@ -30,14 +33,14 @@ def sample_key(index: int) -> AccountKey:
 
 
 def is_sample(address: bytes) -> bool:
-    """Return whether this is one of the first 100 sample accounts, which include all of `raclette up`'s wallet."""
-    # Callers warn that the key is public. False does not prove it secret: "bank" funds more sample accounts.
-    return address in _sample_addresses()
+    """Return whether this is one of the sample accounts that presets fund, whose keys are public."""
+    return address in sample_addresses()
 
 
 @cache
-def _sample_addresses() -> frozenset[bytes]:
-    return frozenset(sample_key(index).address for index in range(100))
+def sample_addresses() -> frozenset[bytes]:
+    """Return the addresses of the first `SAMPLE_ACCOUNTS` sample accounts."""
+    return frozenset(sample_key(index).address for index in range(SAMPLE_ACCOUNTS))
 
 
 def sample_name(index: int) -> str:

@@ -26,6 +26,7 @@ from pathlib import Path
 from typing import NamedTuple, Protocol
 
 from raclette.chain.genesis import Genesis
+from raclette.chain.presets import SAMPLE_MARK
 from raclette.deploy.extension_files import copy_into, extension_paths
 from raclette.deploy.joined_nodes import CONFIG, DATA, GENESIS, JOINED, default_folder, reserved_ports
 from raclette.deploy.local_network import write_toml
@@ -60,7 +61,6 @@ from raclette.store.files import create_file, make_folder, visible, write_file
 from raclette.store.text_files import read_text
 from raclette.system.files import rename, sync_file, sync_folder
 from raclette.system.interpreters import python_program
-from raclette.wallet.chain_facts import SAMPLE_MARK
 from raclette.wallet.folder import Account, Wallet
 from raclette.wallet.pins import Pins
 

@@ -10,6 +10,7 @@ import re
 from contextlib import suppress
 from pathlib import Path
 
+from raclette.chain.presets import SAMPLE_MARK
 from raclette.live.addresses import parse_host_port
 from raclette.live.open_database import read_genesis
 from raclette.live.transport.contract import ChainIdentity
@@ -18,7 +19,6 @@ from raclette.store.database import open_existing
 from raclette.store.files import visible
 from raclette.store.text_files import read_toml
 from raclette.system.locks import lock_holder, process_called
-from raclette.wallet.chain_facts import SAMPLE_MARK
 
 GENESIS, CONFIG, DATA = "genesis.json", "node.toml", "data"
 # In the wallet's folder: the folders that `join` has made, one a line. It only serves to choose unused ports.

@@ -8,11 +8,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from raclette.chain.genesis import Genesis
-from raclette.chain.presets import sample_key, sample_name
+from raclette.chain.presets import SAMPLE_MARK, sample_key, sample_name
 from raclette.ledgers import traits_of
 from raclette.ledgers.permissions import PERMISSIONS, SEND
 from raclette.primitives.keys import AccountKey
-from raclette.wallet.chain_facts import SAMPLE_MARK
 
 # The wallet of `raclette up` holds this many sample accounts, starting with the first.
 _ACCOUNTS_IN_WALLET = 4

@@ -41,6 +41,7 @@ _SENTENCES = {
     "transactions-removed": "A fork removed transactions that cannot be executed now: {count}, the first is 0x{first}.",
     "for-study-only": "{why}",
     "unsafe-genesis": "{what}",
+    "genesis-doubtful": "{what}",
 }
 # This warning of event loop lag is never shown: the health state `slow` reports a stall that matters.
 _OMITTED_EVENT = "slow-loop"

@@ -35,6 +35,7 @@ from raclette.ledgers import ledger_of
 from raclette.live.database_swap import remove_leftovers
 from raclette.live.disk import DISK, Disk
 from raclette.live.folder_metadata import has_run, is_in_server_backup
+from raclette.live.genesis_review import genesis_warnings, refuse_if_misread
 from raclette.live.logs import Logger
 from raclette.live.transport.contract import ChainIdentity
 from raclette.node.consensus.lost_record import RANDOM_BYTES, is_marked, keeps_votes, mark_lost, mark_new
@@ -81,12 +82,19 @@ class OpenDatabase:
 
 
 def open_database(
-    file: Path, data_dir: Path, *, with_chain: bool, options: StoreOptions = BUILT_IN, disk: Disk = DISK
+    file: Path,
+    data_dir: Path,
+    *,
+    with_chain: bool,
+    options: StoreOptions = BUILT_IN,
+    disk: Disk = DISK,
+    may_begin: bool = False,
 ) -> OpenDatabase:
     """Open or create the database in `data_dir` for this genesis file; `with_chain` also stores block 0.
 
     Creates nothing if the file is invalid. Raises ConfigError, StoreRefused, StoreDamaged.
-    A dry run passes a `disk` that writes nothing (`saves_changes` is False).
+    A dry run passes a `disk` that writes nothing (`saves_changes` is False). `may_begin` says that a new database
+    could be that of a new chain, so that a misread file is refused.
     """
     data = _read(file)
     digest = sha256(data)
@@ -94,7 +102,10 @@ def open_database(
     opened = _reopen(database, digest, with_chain, options, disk)
     if opened is None:
         with _without_gc():
-            opened = _open_from_file(file, data, digest, database, with_chain, options, disk)
+            opened = _open_from_file(file, data, digest, database, with_chain, options, disk, may_begin=may_begin)
+    elif len(data) < LARGE_BYTES:  # a large file is parsed only at the first start
+        with suppress(ConfigError):
+            _warn_of(Genesis.from_json(data))
     # We hold the database's lock, so no command is building a replacement for it (`database_swap`). Delete what a
     # killed command has left: its copy of the voting record becomes outdated as soon as this node votes.
     if disk.saves_changes:
@@ -107,7 +118,15 @@ def open_database(
 
 
 def _open_from_file(
-    file: Path, data: bytes, digest: bytes, database: Path, with_chain: bool, options: StoreOptions, disk: Disk
+    file: Path,
+    data: bytes,
+    digest: bytes,
+    database: Path,
+    with_chain: bool,
+    options: StoreOptions,
+    disk: Disk,
+    *,
+    may_begin: bool,
 ) -> OpenDatabase:
     """Build block 0 from the file's accounts and cache the result in the database.
 
@@ -134,6 +153,13 @@ def _open_from_file(
             f"genesis file {file}: timestamp is {genesis.timestamp}, {_as_date(genesis.timestamp)}; give seconds "
             "since 1970, not milliseconds as from JavaScript's Date.now()"
         )
+    folder = database.parent
+    if may_begin and not (
+        (database / "CURRENT").exists() or has_run(folder, block.hash) or is_in_server_backup(folder)
+    ):
+        with _errors_naming(file):
+            refuse_if_misread(genesis)
+    _warn_of(genesis)
     if genesis.unused:  # keys that only other Ethereum clients use
         _log.warning("genesis-unused", keys=", ".join(genesis.unused), why="Raclette ignores these keys")
     _make_directory(database.parent, disk)
@@ -153,6 +179,11 @@ def _open_from_file(
         store.close()
         raise
     return OpenDatabase(store, rules, ChainIdentity(genesis.chain_id, block.hash))
+
+
+def _warn_of(genesis: Genesis) -> None:
+    for warning in genesis_warnings(genesis):
+        _log.warning("genesis-doubtful", what=warning)
 
 
 def _mark_if_empty(store: Store, database: Path, genesis_hash: bytes, protocol: str) -> None:

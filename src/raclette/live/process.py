@@ -230,7 +230,12 @@ async def prepare_process(
     if not config.node.compiled_code:
         disable_compiled_code()
     database = open_database(
-        config.node.genesis, config.node.data_dir, with_chain=True, options=config.storage.options(), disk=disk
+        config.node.genesis,
+        config.node.data_dir,
+        with_chain=True,
+        options=config.storage.options(),
+        disk=disk,
+        may_begin=True,
     )
     store, identity = database.store, database.chain  # the chain's id and genesis hash, not its blocks
     async with AsyncExitStack() as cleanup:

@@ -233,6 +233,9 @@ def parse_addresses(texts: list[str]) -> list[bytes] | None:
 
     All texts are decoded as one hex string, printed again, and compared with the input. None does not mean that one is
     invalid: the caller must then try `parse_address` on each.
+
+    A second "0x" inside a lower-case address passes, and shifts all later ones. Existing chains may depend on that
+    reading, so `live/genesis_review.py` refuses it only for new ones.
     """
     joined, width = "".join(texts), 2 * ADDRESS_BYTES
     digits = joined.replace("0x", "")

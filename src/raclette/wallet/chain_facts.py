@@ -9,12 +9,10 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
+from raclette.chain.presets import SAMPLE_MARK
 from raclette.wallet.client import RpcClient
 from raclette.wallet.rpc_errors import RpcError, Unreachable
 
-# The `extraData` of block 0 in the networks of `raclette up`. It has the same length as the default value, since
-# protocols parse this field.
-SAMPLE_MARK = b"Test net"
 # How `web3_clientVersion` begins on development chains; `raclette dev` has the first.
 _DEVELOPMENT_CLIENTS = ("anvil", "hardhat", "ganache")
 

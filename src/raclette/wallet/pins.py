@@ -23,11 +23,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from raclette.chain.genesis import Genesis
+from raclette.chain.presets import SAMPLE_MARK
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.store.files import make_folder, write_file
 from raclette.store.text_files import read_json
 from raclette.system.locks import lock, lockable_folder
-from raclette.wallet.chain_facts import SAMPLE_MARK, is_sample_chain
+from raclette.wallet.chain_facts import is_sample_chain
 from raclette.wallet.client import RpcClient, as_url
 
 FOLDER = "chains"

@@ -62,6 +62,7 @@ from raclette.deploy.server.public_page import SCRIPT, page_host, write_page
 from raclette.deploy.windows_limits import HAS_SERVICES, refuse_on_windows
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.live.addresses import host_and_port
+from raclette.live.genesis_review import genesis_warnings
 from raclette.live.open_database import chain_identity, read_genesis
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
@@ -266,6 +267,7 @@ def network(
     genesis_notes = (
         *fork_notes(created.genesis),
         *free_gas_notes(created.genesis),
+        *genesis_warnings(created.genesis),
         *(founding.notes() if founding else ()),
     )
     for note in (*_notes_on(protocol), *cautions, *genesis_notes, *beneficiary_notes(plan)):
