@@ -12,7 +12,7 @@ from raclette.cli.laboratory import load
 
 def test_load_rejects_an_unknown_ledger(shell: Shell) -> None:
     said = shell.refusal(2, "load", "--ledger", "gold")
-    assert said == f"--ledger: 'gold' is unknown; accepted are {', '.join(LEDGERS)}, or a gold.py of your own"
+    assert said == f"--ledger: 'gold' is unknown; accepted are {', '.join(LEDGERS)}, or your own file gold.py"
 
 
 def test_several_receivers_need_a_ledger_that_has_them(shell: Shell) -> None:

@@ -301,7 +301,7 @@ class Mempool:
         """
         if self.limits.sample and self._random is not None:
             waiting, limits = [entry.transaction for entry in self._entries.values()], self.limits
-            chosen = best_of_sample(waiting, self._executable_in_lane, skip, limits.sample, limits.keep, self._random)
+            chosen = best_of_sample(waiting, self.of_pending, skip, limits.sample, limits.keep, self._random)
             return iter(chosen)
         return self._ranking.in_order(skip, self._base_fee)
 
@@ -312,7 +312,7 @@ class Mempool:
         """
         waiting = [entry.transaction for entry in self._entries.values() if is_pending(entry)]
         waiting.sort(key=lambda transaction: transaction.hash)
-        return best_of_sample(waiting, self._executable_in_lane, skip, sample, keep or sample, Random(seed))
+        return best_of_sample(waiting, self.of_pending, skip, sample, keep or sample, Random(seed))
 
     def has_pending_from(self, sender: bytes) -> bool:
         """Return whether the sender has an executable transaction."""
@@ -321,7 +321,7 @@ class Mempool:
             return sender in self._waiting.loose  # a loose transaction waits for no nonce
         return lane.entries[lane.next].fee >= self._base_fee
 
-    def _executable_in_lane(self, transaction: Transaction) -> Iterator[Transaction]:
+    def of_pending(self, transaction: Transaction) -> Iterator[Transaction]:
         """Yield the transactions of the same lane that the next block can include, in nonce order."""
         lane = self._lanes.get(lane_key(transaction))
         if lane is not None:

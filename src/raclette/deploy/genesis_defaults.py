@@ -50,7 +50,7 @@ def with_free_gas(ledger: str, chosen: Mapping[str, Any]) -> tuple[dict[str, Any
     """Return (protocol parameters, ledger parameters) for the option --free-gas. Raises ConfigError."""
     if traits_of(ledger).model != "accounts":
         known = ledgers_with(lambda traits: traits.model == "accounts")
-        raise ConfigError(f"--free-gas: the ledger {ledger} has no such setting; accepted: {known}")
+        raise ConfigError(f"--free-gas: the ledger {ledger} has no such setting; choose another with --ledger: {known}")
     return {"idle_interval_ms": 0, **chosen}, {FREE_GAS: True}
 
 
@@ -59,7 +59,7 @@ def with_contracts(ledger: str) -> dict[str, Any]:
     traits = traits_of(ledger)
     if not (traits.contracts or traits.optional_contracts):
         known = ledgers_with(lambda traits: traits.contracts or traits.optional_contracts)
-        raise ConfigError(f"--contracts: the ledger {ledger} runs no contracts; accepted: {known}")
+        raise ConfigError(f"--contracts: the ledger {ledger} runs no contracts; choose another with --ledger: {known}")
     return {CONTRACTS: True} if traits.optional_contracts else {}
 
 

@@ -54,7 +54,9 @@ _MIB_PER_S_MAX = 1_048_576
 
 def _valid_host_port(text: str) -> str:
     text = without_scheme(text)
-    parse_host_port(text)
+    host, _ = parse_host_port(text)
+    if ".." in host:
+        raise ValueError(f"the host {host!r} has two dots in a row; remove one")
     return text
 
 
@@ -160,7 +162,8 @@ class NodeSection(Section):
 
     name: Name = Field(
         default="",
-        description="Name shown to peers. If it is taken at the tracker, a prefix of the node id is appended.",
+        description="Name shown to peers. If it is taken at the tracker, a prefix of the node id is appended. "
+        "If a squatter holds that name too, the node gets a random suffix, and peers no longer find it by its name.",
     )
     data_dir: Path = Field(default=Path("data"), description="Directory of the database; made if missing.")
     key_file: Path | None = Field(

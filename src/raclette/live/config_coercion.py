@@ -5,6 +5,7 @@ Other values are left to the key's own validation.
 """
 
 import math
+import re
 from decimal import Decimal
 from pathlib import Path
 from types import UnionType
@@ -59,6 +60,8 @@ def coerce_value(value: Any, target_type: Any, base: Path) -> Any:
         return _to_choice(value, get_args(target_type))
     if target_type is bool:
         return _to_bool(value)
+    if target_type is int and isinstance(value, str) and re.fullmatch(r"[1-9]\d{0,2}\.\d{3}", value):
+        raise ValueError("the point may separate decimals or thousands; write the number without it")
     if target_type in (int, float):
         return _to_number(value)
     # Text or a path is wanted from here on, so a number is written out in digits, without an exponent.

@@ -73,6 +73,7 @@ class Row(NamedTuple):
 
     line: int
     cells: tuple[str, ...]
+    width: int = 0  # the number of cells as written, with those empty ones
 
     def at(self, column: int) -> str:
         """Return a cell; empty if the row is shorter."""
@@ -172,6 +173,7 @@ class Table:
         uses it unambiguously (3.5), or every cell has exactly the currency's number of `decimals`. Apostrophes or
         spaces may separate thousands.
         """
+        self._require_whole_number(row, column)
         if column not in self._decimal_marks:
             cells = [_ungrouped(other.at(column)) for other in self.rows]
             matches = [match for match in map(_NUMBER_WITH_MARK.fullmatch, cells) if match is not None]
@@ -186,7 +188,20 @@ class Table:
             raise TextError(f"{message}; format the column to show all digits, and save the file again", row.line)
         if _GROUPED_THOUSANDS.fullmatch(text):
             text = _ungrouped(text).replace(",", ".")
+        elif re.fullmatch(r"\d+,\d{1,2}[^\d.,]*", text):  # too few digits for a separator of thousands
+            text = text.replace(",", ".")
         return self._with_unit(text, row, column, unit)
+
+    def _require_whole_number(self, row: Row, column: int) -> None:
+        """Raise TextError if the delimiter may have cut an amount in two, as in `12,50,` or `1 250`."""
+        text, rest = self.cell(row, column), row.at(column + 1)
+        if self.delimiter == " ":
+            is_cut = _GROUPED_THOUSANDS.fullmatch(f"{text} {rest}") is not None
+        else:
+            is_cut = self.delimiter == "," and self.header is not None and row.width > self.header.width
+        if is_cut and text[-1].isdigit() and rest[:1].isdigit():
+            message = f"{quoted(text + self.delimiter + rest)} may be one amount or two cells"
+            raise TextError(f"{message}; separate the cells of all rows by semicolons", row.line)
 
     def _require_unambiguous(self, row: Row, column: int, decimal_marks: Collection[str]) -> None:
         """Raise TextError if the cell's mark may separate thousands and is not among `decimal_marks`."""
@@ -435,7 +450,7 @@ def _split_rows(text: str, first_parse: Table | None = None) -> tuple[list[Row],
             while cells and not cells[-1]:
                 cells.pop()
             if cells:
-                rows.append(Row(line, tuple(cells)))
+                rows.append(Row(line, tuple(cells), len(record)))
             if reader.line_num > line:
                 multiline_rows.append(f"{line} to {reader.line_num}")
             line = reader.line_num + 1

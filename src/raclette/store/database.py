@@ -49,7 +49,10 @@ def claim_store(store: Store, path: str | Path, chain_id: int, genesis_hash: byt
         # first writes something that they would misread, such as the pruning of old blocks (FORMAT_PRUNED).
         _write_identity(store, Identity(FORMAT_FIRST, chain_id, genesis_hash))
     elif stored.chain_id != chain_id:
-        raise StoreRefused(f"{path}: holds chain {stored.chain_id}, not chain {chain_id}")
+        raise StoreRefused(
+            f"{path}: holds chain {stored.chain_id}, not chain {chain_id} of the genesis file; use "
+            "this chain's genesis file, or an empty data folder for the other chain"
+        )
     elif stored.genesis_hash != genesis_hash:
         raise StoreRefused(
             f"{path}: holds a chain with genesis {stored.genesis_hash.hex()}, not {genesis_hash.hex()}; use the "

@@ -127,7 +127,7 @@ def unknown(kind: Kind, name: str, known: Iterable[str]) -> str:
     if file is not None:
         cause = f"{file} has no {kind.maker}(), so it is not a {kind.word}"
         return f"{name!r} is unknown; {cause}; {accepted_are(name, known)}"
-    return f"{name!r} is unknown; {accepted_are(name, known)}, or a {name}.py of your own"
+    return f"{name!r} is unknown; {accepted_are(name, known)}, or your own file {name}.py"
 
 
 def place_of(module: ModuleType) -> Path | None:

@@ -265,6 +265,11 @@ class _Cursor:
         self.last_scan: object = None  # the token of the scan that moved it last; any other must seek first
         self.lock = Lock()
 
+    @property
+    def user(self) -> object:
+        """The former name of `last_scan`."""
+        return self.last_scan
+
     def release(self) -> None:
         """Drop the reference to the database."""
         self.native = None

@@ -236,9 +236,13 @@ def block_segments(mined: Mined, interfaces: Sequence[Interface | None] = ()) ->
 def describe_transaction(transaction: Transaction, result: Result, function: str = "") -> str:
     """Describe a transaction in one line; without the name of its `function`, by the selector."""
     detail, gas = transaction.detail, f"{result.gas_used:,} gas"
+    if count := len(detail.authorizations):
+        gas = f"carries {count} authorization{'' if count == 1 else 's'} to change an account's code, {gas}"
     if detail.to is None:
         return f"creates {'nothing' if result.created is None else checksum_address(result.created)}, {gas}"
     value = f"{format_amount(detail.value)} ETH" if detail.value else ""
+    if detail.authorizations and not (detail.data or value):
+        return f"calls {_short(detail.to)}, {gas}"
     if not detail.data:
         return f"sends {value or 'nothing'} to {_short(detail.to)}, {gas}"
     cut = function if len(function) <= FUNCTION_NAME_MAX else function[: FUNCTION_NAME_MAX - 1] + "…"

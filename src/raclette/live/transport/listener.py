@@ -18,6 +18,7 @@ import ssl
 from collections import Counter
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
+from functools import partial
 
 from raclette.live.addresses import network_of
 from raclette.live.deadlines import LIBRARY_SECONDS, patient_timeout
@@ -122,7 +123,10 @@ class Listener:
             if reason:
                 self._refuse(connection, reason)
                 continue
-            task = self._spawn(self._serve(connection, network))
+            task = self._spawn(self._serve(connection))
+            # Counted here, since in a burst this loop accepts further connections before the task starts.
+            self._per_network[network] += 1
+            task.add_done_callback(partial(self._release, network))
             self._handshakes[task] = network, loop.time()
             task.add_done_callback(self._forget_handshake)  # for a task that is cancelled before it starts
 
@@ -172,17 +176,16 @@ class Listener:
         connection.close()
         self._on_refused(reason)
 
-    async def _serve(self, connection: socket.socket, network: str) -> None:
+    async def _serve(self, connection: socket.socket) -> None:
         """Run one connection from accept to close."""
-        self._per_network[network] += 1
-        try:
-            link = await self._handshake(connection)
-            if link is not None:
-                await asyncio.shield(link.closed)  # cancelling this task must not cancel the link's future
-        finally:
-            self._per_network[network] -= 1
-            if not self._per_network[network]:
-                del self._per_network[network]
+        link = await self._handshake(connection)
+        if link is not None:
+            await asyncio.shield(link.closed)  # cancelling this task must not cancel the link's future
+
+    def _release(self, network: str, task: asyncio.Task[None]) -> None:
+        self._per_network[network] -= 1
+        if not self._per_network[network]:
+            del self._per_network[network]
 
     async def _handshake(self, connection: socket.socket) -> Link | None:
         """Complete TLS and hello within the time limit; return None on failure."""

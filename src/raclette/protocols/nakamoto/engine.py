@@ -180,7 +180,7 @@ class Nakamoto:
         for block, sender in queue:  # the queue grows as orphans become connected
             header = block.header
             # The wall clock, but for a `kept` block no less than its own timestamp.
-            validation_time = judged_at(header, time_of_day(self._chain, now), before=kept)
+            validation_time = judged_at(header, time_of_day(self._chain, now), before=kept and block is received)
             if self._has(header.hash) or not self._validate(validation_time, sender, block, effects):
                 continue
             tree.add(header)
