@@ -1,6 +1,7 @@
 """Tests of connection limits and eviction: inbound links, handshakes, and peers that do not read."""
 
 import asyncio
+import socket
 from types import SimpleNamespace
 from typing import Any
 
@@ -99,6 +100,23 @@ def test_silent_connections_of_one_address_give_way_to_another() -> None:
         await bob.stop()
 
     run(story)
+
+
+def test_burst_of_connections_does_not_pass_the_limit_of_its_network() -> None:
+    async def story() -> None:
+        bob = transport_for(2, limits=TransportLimits(inbound_per_ip_max=1))
+        await bob.start(Listener())
+        # These calls block the event loop, so that all connections wait when it accepts the first.
+        opened = [socket.create_connection(("127.0.0.1", bob.port)) for _ in range(4 + RESERVED_HANDSHAKES)]
+        await until(lambda: bob.handshakes + bob.counters.refusals.total() == len(opened), "all are handled")
+        assert bob.counters.refusals["too-many-from-ip"] == 3
+        for connection in opened:
+            connection.close()
+        await bob.stop()
+
+    # The standard loop accepts a waiting connection without running other tasks first.
+    with asyncio.Runner(loop_factory=asyncio.SelectorEventLoop) as runner:
+        runner.run(story())
 
 
 def test_one_network_has_a_bounded_number_of_connections() -> None:

@@ -123,6 +123,7 @@ def test_recovered_member_learns_what_the_earlier_key_has_done(tmp_path):
         sign_in(phone, network.page, keystore.replace("alice.json", "spare.json"), passphrase)
         phone.use("Votes", "already voted with your earlier key", "Only your earlier key is on the list")
         check(phone, "recovered-voter")
+        notices = phone.text().count("Only your earlier key")  # the sample election has one too
         network.run("election", "add-voters", "statutes", "-vspare")
-        eventually(lambda: "Only your earlier key" not in phone.text(), "the new enrolment")
+        eventually(lambda: phone.text().count("Only your earlier key") == notices - 1, "the new enrolment")
         phone.sees("0 of 2 voted", "1 of 2 voted")

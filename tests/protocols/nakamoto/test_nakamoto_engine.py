@@ -190,6 +190,14 @@ def test_a_child_of_an_early_block_waits_without_asking() -> None:
     assert node.chain.head == child.header
 
 
+def test_orphan_from_the_future_is_not_excused_by_a_local_parent() -> None:
+    node, forge = follower()
+    parent = forge.block(GENESIS, after_s=1)
+    node.give(forge.block(parent, after_s=10_000), now=EPOCH)
+    node.give(parent, now=EPOCH, peer=None)
+    assert node.chain.head == parent.header
+
+
 # Orphans.
 
 
