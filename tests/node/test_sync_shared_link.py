@@ -1,10 +1,11 @@
 """Sync at a node whose own link is slow, so that the answers of all peers share it (spec/network.md, Slow links)."""
 
+import itertools
 from collections import defaultdict
 
 import pytest
 from further_seeds import further
-from sync_world import GENESIS, World
+from sync_world import GENESIS, World, extend
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -17,12 +18,12 @@ from raclette.primitives.units import SECOND
 STEPS_PER_SECOND = 10
 
 
-def history(count, size, parent=GENESIS):
+def history(count, size, parent=GENESIS, gas=0):
     blocks, body = [], (bytes(size),)
     root = ordered_root(body)
     for _ in range(count):
         number = parent.number + 1
-        parent = Header(parent_hash=parent.hash, number=number, timestamp=number, transactions_root=root, difficulty=1)
+        parent = Header(parent_hash=parent.hash, number=number, timestamp=number, transactions_root=root, gas_used=gas)
         blocks.append(Block(parent, body))
     return blocks
 
@@ -130,6 +131,59 @@ def test_answer_that_waits_at_this_node_is_not_requested_again():
     world = SharedLink(history(8, 100), 100_000, (0, 1))
     world._fire = lambda name: world.sync.fired(world.now, name, {bytes([0])}, ())
     assert 30 <= world.seconds_to_sync() < 33
+
+
+def world_with_busy_link(peer):
+    world = World()
+    world._fire = lambda name: world.sync.fired(world.now, name, (), {peer})
+    return world
+
+
+def withholding(is_withheld):
+    """Return a server's filter that drops its n-th answer with bodies, counted from 1, if `is_withheld(n)`."""
+    numbers = itertools.count(1)
+    return lambda request, answer: None if isinstance(request, GetBodies) and is_withheld(next(numbers)) else answer
+
+
+def test_busy_stranger_does_not_keep_a_lost_answer_from_expiring():
+    world = world_with_busy_link(b"stranger")
+    world.serve(b"honest", history(4, 100), withholding(lambda number: number == 1))
+    assert seconds_until(world, 4) < 10
+
+
+def sync_beside_an_overtaking_liar(seed):
+    """Return the seconds needed, and whether an honest answer was cut and late, which lets the liar overtake it."""
+    world, blocks, held = World(seed, certificates=True), history(200, 100_000, gas=421_000), set()
+    world._fire = lambda name: world.sync.fired(world.now, name, (), {b"liar"} if held else ())
+
+    def delay_first_cut_answer(request, answer):
+        if isinstance(request, GetBodies) and len(answer.items) < len(request.hashes) and not held:
+            held.update(request.hashes)
+            world.servers[b"h"].busy_until = world.now + 3 * SECOND
+        return answer
+
+    world.serve(b"h", blocks, delay_first_cut_answer)
+    world.serve(b"liar", blocks, lambda request, answer: None if held & set(getattr(request, "hashes", ())) else answer)
+    return seconds_until(world, 200), bool(held)
+
+
+@pytest.mark.slow
+def test_liar_that_has_overtaken_an_honest_peer_loses_the_rest_of_its_answer_again():
+    seconds, was_overtaken = zip(*map(sync_beside_an_overtaking_liar, range(12)), strict=True)
+    assert max(seconds) < 35
+    assert any(was_overtaken)
+
+
+def test_fetch_along_a_stored_branch_does_not_wait_for_a_liars_download():
+    world, own, side = world_with_busy_link(b"liar"), extend(GENESIS, 41), extend(GENESIS, 85, salt=b"side")
+    for block in own + side[:40]:
+        world.chain.insert(block)
+    world.serve(b"liar", own + extend(own[-1].header, 60), withholding(lambda number: True))
+    world.run(1)
+    honest = world.serve(b"honest", side, height=0, weight=0, head=GENESIS.hash)
+    world.carry(world.sync.fetch(world.now, b"honest", side[-1].hash))
+    world.run(20)
+    assert honest.headers == len(side)
 
 
 FAST, SLOW = Source(100_000), Source(128)

@@ -312,7 +312,8 @@ class DownloadScheduler:
         if self._is_stored_or_queued(download.target) or (download.ended and download.deep):
             self.fetches.pop(download.target, None)
         elif useful and not download.ended and download.taken < self._limits.fetch_headers_max:
-            if download.queued or download.held or len(self._queue) <= self._limits.fetch_gap:
+            is_in_queue = download.tip is not None and download.tip.hash in self._queue
+            if download.queued or download.held or not is_in_queue or len(self._queue) <= self._limits.fetch_gap:
                 self._continue(now, download)
             else:  # another download is ahead on this branch, and to follow it would fetch all its headers again
                 del self.fetches[download.target]

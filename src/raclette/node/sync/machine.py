@@ -341,6 +341,9 @@ class Sync:
             # Requeue the missing bodies. If some came, the rest just did not fit. If none came, the peer lacks them,
             # and is noted as having refused them.
             self._queue.put_back(tuple(missing), refused_by=None if delivered else peer)
+        elif delivered:  # the rest did not fit, so the overtaken peer has not refused it
+            for left in filter(None, map(self._queue.get, missing)):
+                left.refused.pop(peer, None)
         if delivered:
             sync_peer.note_bodies(sum(request.hashes.values()) - sum(missing.values()), now - request.asked)
         elif any(self._must_have(peer, wanted) for wanted in map(self._queue.get, missing) if wanted is not None):
@@ -505,7 +508,8 @@ class Sync:
         if not awaited or not (has_waited or (age >= self.limits.slow and request.peer not in unheard)):
             return False
         sources = (self._peers[peer] for peer in self._body_sources(now, awaited[0]))
-        idle = [source for source in sources if not source.requests and source.slow_until <= now]
+        is_old = age > self.limits.unheard_ticks * self.limits.tick  # then a peer that was slow may be faster too
+        idle = [source for source in sources if not source.requests and (is_old or source.slow_until <= now)]
         if has_waited:  # gas is no longer trusted as a size, and a peer of unknown speed gets its chance
             return any(age > 2 * (peer.answer_ns or 0) for peer in idle)
         return any(peer.answer_ns and age > 2 * peer.answer_ns * max(1, gas // peer.answer_gas) for peer in idle)

@@ -17,7 +17,7 @@ Within limits, no tick counts against a peer that is:
 - *moving*: its link is busy with a transfer.
 
 Answers share this node's own link, which can starve a connection until it looks silent. So a request for bodies is
-overtaken only by an idle peer, which suggests spare capacity, and does not expire while any link is busy.
+overtaken only by an idle peer, which suggests spare capacity, and does not expire while other bodies arrive.
 
 Peers are node ids, and times are in nanoseconds.
 """
@@ -175,6 +175,7 @@ class Requests:
         """Advance deadlines by one tick, except for peers in `unheard` or `moving`; return the expired requests."""
         self._tick_scheduled = False
         expired: list[Request] = []
+        is_shared = any(one.hashes and one.peer in moving for one in (*self._open.values(), *self._late.values()))
         for number, request in list(self._open.items()):
             is_moving = request.peer in moving
             # Ignore this tick altogether while the request's allowance, `request.unheard`, lasts.
@@ -183,7 +184,7 @@ class Requests:
                 continue
             request.waited += 1
             # A busy link still postpones the deadline, but `waited` now grows, so the request can be overtaken.
-            if (is_moving or (request.hashes and moving)) and request.waited * self._limits.tick <= MOVING_TIME_MAX:
+            if (is_moving or (request.hashes and is_shared)) and request.waited * self._limits.tick <= MOVING_TIME_MAX:
                 continue
             request.ticks -= 1
             if request.ticks <= 0:
