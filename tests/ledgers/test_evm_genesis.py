@@ -16,7 +16,7 @@ from raclette.dev.start import StartOptions, start
 from raclette.engine.contract import Draft
 from raclette.ledgers.evm.block_hashes import HISTORY, HISTORY_CODE
 from raclette.ledgers.evm.forks import Fork
-from raclette.live.resets import stopped_node
+from raclette.live.stopped_node import stopped_node
 from raclette.primitives.signing import Ed25519Signer
 
 

@@ -37,7 +37,8 @@ from raclette.ledgers.traits import CONTRACTS, TREASURY
 from raclette.live.addresses import parse_host_port
 from raclette.live.keyfile import load_key
 from raclette.live.process import read_genesis
-from raclette.live.resets import FOLDER, stopped_node
+from raclette.live.resets import FOLDER
+from raclette.live.stopped_node import stopped_node
 from raclette.primitives.errors import GIVE_UP_DATABASE, ConfigError, RacletteError, StoreRefused
 from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols import find_protocol

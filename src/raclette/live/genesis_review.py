@@ -10,7 +10,6 @@ from raclette.chain.genesis import Genesis
 from raclette.chain.presets import SAMPLE_MARK, sample_addresses
 from raclette.primitives.errors import ConfigError, DecodeError
 from raclette.primitives.keys import ADDRESS_BYTES, parse_address
-from raclette.primitives.tables import listing
 
 # geth's dumps write a word with all its digits and without 0x. Nobody means such a word as decimal.
 _WORD_DIGITS = 64
@@ -20,7 +19,7 @@ def refuse_if_misread(genesis: Genesis) -> None:
     """Raise ConfigError if a chain would begin with other accounts than the file says."""
     if faults := list(_misreadings(genesis)):
         raise ConfigError(
-            f"{listing(faults)}. Correct the file on every machine. If the chain has already begun with this file, "
+            f"{_first_of(faults)}. Correct the file on every machine. If the chain has already begun with this file, "
             "leave it unchanged, and add this node with: raclette join HOST --folder FOLDER"
         )
 
@@ -28,14 +27,18 @@ def refuse_if_misread(genesis: Genesis) -> None:
 def genesis_warnings(genesis: Genesis) -> Iterator[str]:
     """Yield a sentence each on misread accounts, on ambiguous storage and on public keys, if there are any."""
     if faults := list(_misreadings(genesis)):
-        yield f"{listing(faults)}. A chain that has begun with this file must keep it unchanged"
+        yield f"{_first_of(faults)}. A chain that has begun with this file must keep it unchanged"
     if words := list(_ambiguous_words(genesis)):
-        yield f"storage in quotes is read as hexadecimal: {listing(words)}; write 0x, or a decimal value without quotes"
+        yield f"storage in quotes is hexadecimal: {_first_of(words)}; write 0x, or a decimal value without quotes"
     if genesis.extra_data != SAMPLE_MARK and (places := list(_public_keys(genesis))):
         yield (
             f"the private keys of sample accounts are public, so anyone can use their roles and money: "
-            f"{listing(places)}; for a real network, use accounts from `raclette wallet new`"
+            f"{_first_of(places)}; for a real network, use accounts from `raclette wallet new`"
         )
+
+
+def _first_of(texts: list[str]) -> str:
+    return ", ".join(texts[:3]) + (f" and {len(texts) - 3:,} more" if texts[3:] else "")
 
 
 def _misreadings(genesis: Genesis) -> Iterator[str]:

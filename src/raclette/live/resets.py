@@ -8,18 +8,14 @@ The files lie beside the database, so that they outlast it and commands can read
 """
 
 import json
-from collections.abc import Collection, Iterator
-from contextlib import contextmanager
+from collections.abc import Collection
 from pathlib import Path
 
-from raclette.live.open_database import open_database
-from raclette.node.node import Node, NodeConfig, open_node
+from raclette.node.node import Node
 from raclette.primitives.errors import GIVE_UP_DATABASE, ConfigError, DecodeError, Refused
-from raclette.primitives.signing import Signer
 from raclette.protocols.terms import Border
 from raclette.store.contract import Batch, Table
 from raclette.store.files import make_folder, write_file
-from raclette.store.tables import BUILT_IN, StoreOptions
 from raclette.store.text_files import read_json
 
 # The subfolder of the data folder that has the reset files, and the version of their format.
@@ -88,29 +84,3 @@ def follow_resets(node: Node, data_dir: Path, *, allows_gap: bool = False) -> li
             if not allows_gap:
                 raise ConfigError(f"{file}: {refused.detail}; {EARLIER_FIRST}") from None
     return list(resets.values())
-
-
-@contextmanager
-def stopped_node(
-    genesis: Path,
-    data_dir: Path,
-    signer: Signer,
-    history: int,
-    options: StoreOptions = BUILT_IN,
-    *,
-    allows_gap: bool = False,
-) -> Iterator[Node]:
-    """Open a node without starting it, and call `follow_resets`. `history` is the number of past states to keep.
-
-    Raises ConfigError, StoreDamaged, and StoreRefused if the node is running.
-    """
-    opened = open_database(genesis, data_dir, with_chain=True, options=options)  # `with_chain` stores block 0
-    try:
-        # The zero address is the beneficiary of block rewards, which a stopped node does not need.
-        config = NodeConfig(opened.genesis, signer, bytes(20), first_block=opened.first_block(), history=history)
-        node = open_node(config, opened.store)
-        follow_resets(node, data_dir, allows_gap=allows_gap)
-        yield node
-        opened.store.sync()
-    finally:
-        opened.store.close()

@@ -22,7 +22,8 @@ from raclette.cli.prompts import confirm
 from raclette.live.config import NodeConfigFile
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.open_database import read_genesis
-from raclette.live.resets import EARLIER_FIRST, read_reset, stopped_node, stored_resets, write_reset
+from raclette.live.resets import EARLIER_FIRST, read_reset, stored_resets, write_reset
+from raclette.live.stopped_node import stopped_node
 from raclette.node.node import Node
 from raclette.primitives.errors import GIVE_UP_DATABASE, Refused, StoreRefused
 from raclette.primitives.signing import Ed25519Signer
