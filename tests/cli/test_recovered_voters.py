@@ -69,7 +69,7 @@ def test_retired_address_is_refused_with_its_last_successor(town, shell, people)
 
 
 def test_key_that_was_enrolled_before_its_recovery_gets_no_second_vote(town, shell, people):
-    assert shell(*OPEN, "-v", f"ben,{checksum_address(sample_key(5).address)}").code == 0
+    assert "would be enrolled twice" in shell(*OPEN, "-v", f"ben,{checksum_address(sample_key(5).address)}").err
     assert shell(*VOTE, "bob").code == 0
     recover(town, people, "ben", 5)
     assert "with your earlier key" in shell.refusal(REFUSED, *VOTE, "key-5")

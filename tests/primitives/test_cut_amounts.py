@@ -13,7 +13,12 @@ def amount(text):
 
 @pytest.mark.parametrize(
     "text",
-    ["name,balance,note\nbob,1 250,50,", "name,balance,a,b\nbob,12,50,,", "name balance note\nbob 1\u00a0250"],
+    [
+        "name,balance,note\nbob,1 250,50,",
+        "name,balance,a,b\nbob,12,50,,",
+        "name;balance;note\nbob;12;50;",
+        "name balance note\nbob 1\u00a0250",
+    ],
 )
 def test_amount_that_may_be_cut_is_refused(text):
     with pytest.raises(TextError, match="one amount or two cells"):

@@ -198,10 +198,11 @@ class Table:
         if self.delimiter == " ":
             is_cut = _GROUPED_THOUSANDS.fullmatch(f"{text} {rest}") is not None
         else:
-            is_cut = self.delimiter == "," and self.header is not None and row.width > self.header.width
+            is_cut = self.header is not None and row.width > self.header.width
         if is_cut and text[-1].isdigit() and rest[:1].isdigit():
             message = f"{quoted(text + self.delimiter + rest)} may be one amount or two cells"
-            raise TextError(f"{message}; separate the cells of all rows by semicolons", row.line)
+            advice = "use semicolons between cells, and give each row as many as the header"
+            raise TextError(f"{message}; {advice}", row.line)
 
     def _require_unambiguous(self, row: Row, column: int, decimal_marks: Collection[str]) -> None:
         """Raise TextError if the cell's mark may separate thousands and is not among `decimal_marks`."""

@@ -59,7 +59,7 @@ async def addresses_of(client: RpcClient, wallet: Wallet, listed: Sequence[str])
 
 
 def _check_standing(members: Sequence[dict[str, Any]]) -> None:
-    """Refuse the new key of an unfinished recovery, which would give its member two votes. Name suspended members."""
+    """Refuse the new key of an unfinished recovery, which would give its member two votes. Name who cannot vote."""
     for member in members:
         if member["status"] == "new" and (recovery := member["recovery"]) and recovery["open"]:
             raise Refused(
@@ -67,6 +67,9 @@ def _check_standing(members: Sequence[dict[str, Any]]) -> None:
                 f"{member['address']} is the new key in the unfinished recovery of "
                 f"{recovery['name'] or recovery['old']}; add this voter after the account has been claimed",
             )
+    if strangers := [member["address"] for member in members if member["status"] == "new"]:
+        risk = "a member who recovers an account with one of them would be enrolled twice"
+        print_notes([f"these addresses are not members, and {risk}: {listing(strangers)}"])
     if suspended := [member["name"] or member["address"] for member in members if member["status"] == "suspended"]:
         print_notes([f"these members are suspended, and cannot vote until that ends: {listing(suspended)}"])
 
