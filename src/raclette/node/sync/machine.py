@@ -508,8 +508,7 @@ class Sync:
         if not awaited or not (has_waited or (age >= self.limits.slow and request.peer not in unheard)):
             return False
         sources = (self._peers[peer] for peer in self._body_sources(now, awaited[0]))
-        is_old = age > self.limits.unheard_ticks * self.limits.tick  # then a peer that was slow may be faster too
-        idle = [source for source in sources if not source.requests and (is_old or source.slow_until <= now)]
+        idle = [source for source in sources if not source.requests and source.slow_until <= now]
         if has_waited:  # gas is no longer trusted as a size, and a peer of unknown speed gets its chance
             return any(age > 2 * (peer.answer_ns or 0) for peer in idle)
         return any(peer.answer_ns and age > 2 * peer.answer_ns * max(1, gas // peer.answer_gas) for peer in idle)
