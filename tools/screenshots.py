@@ -40,7 +40,7 @@ def finding_page(folder: Path) -> Path:
     run("new protocol hasty")
     source = folder / "hasty.py"
     source.write_text(source.read_text().replace("gave_up.round < round - 1", "gave_up.round < round"))
-    run("hunt hasty --tactic forks --seeds 10 --out found")
+    run("hunt hasty --tactic forks --first 7 --seeds 1 --out found")
     run("hunt hasty --replay found/replay.json --page finding.html")
     return folder / "finding.html"
 
@@ -57,7 +57,7 @@ def main() -> None:
             page.emulate(WIDTH_MAX, height=900)
             page.open((folder / "run.html").as_uri())
             save(page.screenshot(), "film.png")
-            page.emulate(WIDTH_MAX, height=930)
+            page.emulate(960, height=590)
             page.open(finding_page(folder).as_uri())
             save(page.screenshot(), "inspector.png")
         finally:

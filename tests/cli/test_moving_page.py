@@ -66,4 +66,4 @@ def test_free_gas_warns_of_free_keys_and_names_its_ledgers(shell, tmp_path):
 
     assert "so are keys" in new("open")
     assert "so are keys" not in new("closed", "--permissions", "send")
-    assert "accepted: bank, evm" in new("poll", "--ledger", "poll")
+    assert "with --ledger: bank, evm" in new("poll", "--ledger", "poll")

@@ -54,7 +54,7 @@ def test_members_join_pay_and_recover_behind_caddy(tmp_path):
         ("--currency T --protocol nakamoto", "a list of validators"),
         ("--currency T --coins 5", "--ceiling"),
         ("--currency T --contracts", "contracts"),
-        ("--currency T --alloc old.json", "--currency with --alloc"),
+        ("--currency T --alloc old.json", "--currency needs an administrator"),
         (
             f"--currency T --alloc old.json --admin 0x{'22' * 20}",
             "remove this entry from the output of `raclette db alloc`",

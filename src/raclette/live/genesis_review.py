@@ -24,13 +24,13 @@ def refuse_if_misread(genesis: Genesis) -> None:
         )
 
 
-def genesis_warnings(genesis: Genesis) -> Iterator[str]:
+def genesis_warnings(genesis: Genesis, *, of_keys: bool = True) -> Iterator[str]:
     """Yield a sentence each on misread accounts, on ambiguous storage and on public keys, if there are any."""
     if faults := list(_misreadings(genesis)):
         yield f"{_first_of(faults)}. A chain that has begun with this file must keep it unchanged"
     if words := list(_ambiguous_words(genesis)):
         yield f"storage in quotes is hexadecimal: {_first_of(words)}; write 0x, or a decimal value without quotes"
-    if genesis.extra_data != SAMPLE_MARK and (places := list(_public_keys(genesis))):
+    if of_keys and genesis.extra_data != SAMPLE_MARK and (places := list(_public_keys(genesis))):
         yield (
             f"the private keys of sample accounts are public, so anyone can use their roles and money: "
             f"{_first_of(places)}; for a real network, use accounts from `raclette wallet new`"

@@ -93,8 +93,8 @@ def open_database(
     """Open or create the database in `data_dir` for this genesis file; `with_chain` also stores block 0.
 
     Creates nothing if the file is invalid. Raises ConfigError, StoreRefused, StoreDamaged.
-    A dry run passes a `disk` that writes nothing (`saves_changes` is False). `may_begin` says that a new database
-    could be that of a new chain, so that a misread file is refused.
+    A dry run passes a `disk` that writes nothing (`saves_changes` is False). A node's start sets `may_begin`: a new
+    database could then be that of a new chain, so a misread file is refused, and all warnings are given.
     """
     data = _read(file)
     digest = sha256(data)
@@ -103,9 +103,9 @@ def open_database(
     if opened is None:
         with _without_gc():
             opened = _open_from_file(file, data, digest, database, with_chain, options, disk, may_begin=may_begin)
-    elif len(data) < LARGE_BYTES:  # a large file is parsed only at the first start
+    elif may_begin and len(data) < LARGE_BYTES:  # a large file is parsed only at the first start
         with suppress(ConfigError):
-            _warn_of(Genesis.from_json(data))
+            _warn_of(Genesis.from_json(data), of_keys=True)
     # We hold the database's lock, so no command is building a replacement for it (`database_swap`). Delete what a
     # killed command has left: its copy of the voting record becomes outdated as soon as this node votes.
     if disk.saves_changes:
@@ -159,7 +159,7 @@ def _open_from_file(
     ):
         with _errors_naming(file):
             refuse_if_misread(genesis)
-    _warn_of(genesis)
+    _warn_of(genesis, of_keys=may_begin)
     if genesis.unused:  # keys that only other Ethereum clients use
         _log.warning("genesis-unused", keys=", ".join(genesis.unused), why="Raclette ignores these keys")
     _make_directory(database.parent, disk)
@@ -181,8 +181,8 @@ def _open_from_file(
     return OpenDatabase(store, rules, ChainIdentity(genesis.chain_id, block.hash))
 
 
-def _warn_of(genesis: Genesis) -> None:
-    for warning in genesis_warnings(genesis):
+def _warn_of(genesis: Genesis, *, of_keys: bool) -> None:
+    for warning in genesis_warnings(genesis, of_keys=of_keys):
         _log.warning("genesis-doubtful", what=warning)
 
 
