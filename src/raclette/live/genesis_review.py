@@ -8,6 +8,7 @@ from typing import Any
 
 from raclette.chain.genesis import Genesis
 from raclette.chain.presets import SAMPLE_MARK, sample_addresses
+from raclette.ledgers import traits_of
 from raclette.primitives.errors import ConfigError, DecodeError
 from raclette.primitives.keys import ADDRESS_BYTES, parse_address
 
@@ -62,7 +63,8 @@ def _ambiguous_words(genesis: Genesis) -> Iterator[str]:
 
 
 def _storages(genesis: Genesis) -> Iterator[tuple[str, dict[str, Any]]]:
-    if genesis.ledger in ("evm", "community"):
+    traits = traits_of(genesis.ledger)
+    if traits.contracts or traits.optional_contracts:
         for text, entry in genesis.alloc.items():
             if isinstance(entry, dict) and isinstance(storage := entry.get("storage"), dict):
                 yield f"alloc.{text}.storage", storage

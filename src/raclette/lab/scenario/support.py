@@ -11,6 +11,7 @@ from typing import Any, TypeAlias
 from raclette.lab.scenario.faults import fault_kinds
 from raclette.lab.scenario.model import Network, Scenario
 from raclette.lab.scenario.section import ScenarioError, Section
+from raclette.ledgers import traits_of
 from raclette.protocols import declaration_of
 
 
@@ -69,7 +70,8 @@ def _is_meshed_anyway(scenario: Scenario) -> bool:
 
 
 def _has_no_amounts(scenario: Scenario) -> bool:
-    return scenario.ledger in ("poll", "data", "evm") or bool(scenario.workload.calls)
+    traits = traits_of(scenario.ledger)
+    return traits.contracts or traits.model in ("votes", "entries") or bool(scenario.workload.calls)
 
 
 def _each(use: Use, keys: str) -> dict[str, Use]:
