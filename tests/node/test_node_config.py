@@ -13,7 +13,7 @@ SOURCE = Path(raclette.__file__).parent
 CALLERS = {
     "node/config.py": "it has `node_config`",
     "node/database_check.py": "its node only reads, and is never started",
-    "live/resets.py": "its node is stopped, and only applies a reset",
+    "live/stopped_node.py": "its node is stopped, and only applies a reset",
 }
 
 

@@ -211,16 +211,12 @@ class TreasuryCommunity(Community):
         def ballot_of(account: bytes) -> Any:
             return self.query("ballot", [arguments[0], f"0x{account.hex()}"], state)
 
-        match path, *arguments:
-            case "member_tally", _:
-                tally = super().query("tally", arguments, state)
-                return (
-                    voters.member_tally(tally, ballot_of, state)
-                    if tally and self.settings.recovery_seconds is not None
-                    else tally
-                )
-            case "earlier_ballot", _, account:
-                return voters.earlier_ballot(address_argument(account), ballot_of, state)
+        if path == "member_tally" and len(arguments) == 1:
+            tally = super().query("tally", arguments, state)
+            has_recovery = self.settings.recovery_seconds is not None
+            return voters.member_tally(tally, ballot_of, state) if tally and has_recovery else tally
+        if path == "earlier_ballot" and len(arguments) == 2:
+            return voters.earlier_ballot(address_argument(arguments[1]), ballot_of, state)
         if path in queries.QUERIES:
             return queries.answer(self.settings, path, arguments, state)
         return super().query(path, arguments, state)
