@@ -402,6 +402,22 @@ def test_sheet_offers_no_cancellation_after_the_block_while_it_reads_the_account
     payer.sees("Paid")
 
 
+def test_executed_payment_stays_listed_until_the_history_has_it(payer, proxy):
+    def listed():
+        page = payer.ask("document.querySelector('main').textContent")
+        return page.count("−9"), page.count("Sending…")
+
+    payer.preview(new_address(), "9")
+    payer.sees("Balance after")
+    answered = proxy.hold("page_activity")
+    payer.use("Pay 9 coins", "never sends twice")
+    eventually(lambda: proxy.sent and "/outbox/" not in payer.ask("Object.keys(localStorage).join()"), "the block")
+    before_the_history = listed()
+    answered.set()
+    payer.sees("Paid")
+    assert (before_the_history, listed()) == ((1, 1), (1, 0))
+
+
 def store_record(member, **changes):
     """Store a transaction without consent, as `window.record`. The node refuses it, since its account has no coins."""
     script = """async (m, changes) => {

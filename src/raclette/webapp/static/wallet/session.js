@@ -64,6 +64,8 @@ const names = new Map();
 const retired = new Set();
 // Hashes of the records that `submit` waits for.
 const watched = new Set();
+/** @type {Map<string, Outgoing>} Executed records, which may have left the outbox, until the history is read again. */
+const awaitingHistory = new Map();
 let seen = storage.load("chain");
 let last = { digest: "", readAt: 0 };
 // The history is read again after an error, with pauses that double: a node without an index never has it.
@@ -93,7 +95,9 @@ export const showsTreasury = () => location.hash === "#/treasury";
 export function items() {
   const { key, chain, history } = session;
   const listed = history?.items ?? [];
-  const waiting = unsettled(key.address)
+  const records = new Map(awaitingHistory);
+  for (const record of unsettled(key.address)) records.set(record.hash, record);
+  const waiting = [...records.values()]
     .filter(record => record.genesisHash === chain?.genesisHash && !listed.some(item => item.hash === record.hash))
     .map(record =>
       Object.assign(new Item(record, key, chain.chainId, chain.capabilities), {
@@ -185,6 +189,14 @@ function reportCancellation(record) {
 }
 
 /**
+ * Keep a record among the items if it has succeeded, so that it does not vanish before the history has it.
+ * @param {Outgoing} record
+ */
+function awaitHistory(record) {
+  if (record.block && record.state !== "failed") awaitingHistory.set(record.hash, { ...record, state: "waiting" });
+}
+
+/**
  * Send a prepared record as `deliver` does, and wait until the views show the outcome.
  * @param {Outgoing} record
  * @param {() => void} [onOutcome] Called before the views are read again, when it is too late to cancel.
@@ -197,6 +209,7 @@ export async function submit(record, onOutcome) {
     if (record.to === DIRECTORY) dismissNote({ from: record.from, kind: "name" });
     session.onChange();
     found = await delivery;
+    awaitHistory(found);
     return found;
   } finally {
     watched.delete(record.hash);
@@ -282,7 +295,9 @@ async function poll(isForced) {
     if (hasChanged || record.state === "waiting" || record.state === "cancelling") await advance(record);
   }
   if (!hasChanged) return;
+  const executed = [...awaitingHistory.keys()];
   await readAccount();
+  for (const hash of executed) awaitingHistory.delete(hash);
   if (session.history?.absent.length) session.notices.delete(RESTARTED); // the list has its own banner
   await together(readNames(isOld), readCipher(), ...session.pollers.map(poller => poller()));
   // A history that has taken several polls lacks what has happened since the first.
@@ -293,6 +308,7 @@ async function poll(isForced) {
 /** @param {Outgoing} record */
 async function advance(record) {
   const found = await settle(record);
+  awaitHistory(found);
   if (found.state === "failed") report(found, found.problem);
   else if (found.state === "cancelling") await useUpNonce(session.key, found);
   else if (found.state !== record.state && cancellationOf(found)) reportCancellation(found);
