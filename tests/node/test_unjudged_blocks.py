@@ -1,5 +1,6 @@
 """Tests that a node whose rule runs out of memory leaves the block unjudged, says why, and keeps running."""
 
+import errno
 from dataclasses import replace
 
 import pytest
@@ -54,3 +55,21 @@ def test_library_does_not_call_a_chain_invalid_that_it_cannot_judge():
     with pytest.raises(MachineRefuses, match="memory"):
         Blockchain.load_json(chain.to_json(), valid=fits)
     assert chain.verify_chain() == 0
+
+
+def test_memory_that_the_operating_system_denies_makes_no_block_invalid():
+    errors = []
+
+    def fits(record, past):
+        if errors:
+            raise errors[0]
+        return True
+
+    chain = Blockchain(valid=fits)
+    other = Blockchain.load_json(chain.to_json(), valid=fits)
+    assert chain.add_data("a")
+    block = chain.mine_block()
+    errors.append(OSError(errno.ENOMEM, "Cannot allocate memory"))  # as from `mmap`, or from an import
+    assert "out-of-memory" in other.add_block(block).reason
+    errors.clear()
+    assert other.add_block(block)

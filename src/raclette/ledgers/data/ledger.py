@@ -22,6 +22,7 @@ There are no fees or transfers, so the ledger suits groups whose members are kno
 Balances come from genesis and block rewards, and serve as stake.
 """
 
+import errno
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any, TypeAlias
@@ -71,6 +72,7 @@ ENTRIES_SHOWN_MAX = 1_000  # in one answer to a query
 DUPLICATE = ("duplicate", "this author has added exactly this already")
 # The node's `StepBudget` cut the rule short. The entry is admitted to the mempool, and waits for a later proposal.
 _UNDECIDED = ("rule", "the rule needs more steps than are left for now")
+_OUT_OF_MEMORY = "out-of-memory", "the chain's rule needs more memory than this machine has"
 _PARAMETERS = ("rule", "maxDepth", STEP_LIMIT, PERMISSIONS)
 # Upper bound of `maxDepth`: the deepest nesting that the JSON parsers of all peers can read.
 DEPTH_MAX = 254
@@ -284,7 +286,7 @@ class Data:
         except (OutOfMemory, MemoryError) as shortage:
             # A node may decline an entry for itself, but its memory must not decide what all nodes have to agree on.
             if not steps.is_local:
-                raise Unjudged("out-of-memory", "the chain's rule needs more memory than this machine has") from None
+                raise Unjudged(*_OUT_OF_MEMORY) from None
             if isinstance(shortage, MemoryError):
                 raise
             is_valid, cause = False, f": it needs {shortage}"
@@ -295,6 +297,8 @@ class Data:
         except TooLarge as excess:
             is_valid, cause = False, f": it needs {excess}"
         except Exception as error:
+            if isinstance(error, OSError) and error.errno == errno.ENOMEM and not steps.is_local:
+                raise Unjudged(*_OUT_OF_MEMORY) from None
             is_valid, cause = False, f": it raised {describe_error(error)}"
         # Raise a failure of the store even if the rule has caught it.
         guarded.check()
