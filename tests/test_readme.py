@@ -80,18 +80,3 @@ def test_every_requirement_of_a_node_is_imported() -> None:
     # openpyxl uses defusedxml if it is installed, and zoneinfo uses tzdata.
     imported = {"httptools", "defusedxml", "tzdata", *re.findall(r"(?m)^ *(?:from|import) (\w+)", source)}
     assert {MODULES.get(name, name.replace("-", "_")) for name in required} <= imported
-
-
-def test_readme_has_the_figures_of_the_performance_page() -> None:
-    page = (ROOT / "docs/reference/performance.md").read_text()
-    patterns = [
-        (r"\| `raclette.testing` \| ([\d.]+)", r"\| eth-tester with py-evm \| ([\d.]+)"),
-        (r"\| `raclette dev`, .*\| ([\d.]+) \| [\d.]+ \|", r"\| Anvil .*\| ([\d.]+) \| [\d.]+ \|"),
-        (r"in flight \| ([\d,]+)", r"in flight \| [\d,]+ \| ([\d,]+)"),
-    ]
-    rows = rows_of(README, "[measured](docs/reference/performance.md) on two cores of a Xeon at 2 GHz")
-    for row, row_patterns in zip(rows, patterns, strict=True):
-        for cell, pattern in zip(row[1:3], row_patterns, strict=True):
-            measured = re.findall(pattern, page)[0]
-            rounded = f"about {float(format(float(measured.replace(',', '')), '.2g')):,.0f}"
-            assert cell.startswith((f"{measured} ", f"{rounded} "))

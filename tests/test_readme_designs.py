@@ -138,6 +138,15 @@ def test_first_attack_prints_the_lines_that_readme_shows(terminal):
 
 
 def test_effect_of_the_attack_stays_on_the_screen(terminal):
-    (command,) = [line.text for line in COMMANDS if "--explore" in line.words]
+    (command,) = [line.text for line in COMMANDS if {"sim", "--explore"} <= set(line.words)]
     assert re.search(r"[1-9]\d* replaced an executed payment", last_screen(terminal(command)))
     assert terminal("raclette sim pbft-crash", rows=60).count("Node 0 lost power") == 1
+
+
+@pytest.mark.long
+def test_hunt_finds_the_planted_bug_and_names_the_replay_that_readme_opens(terminal, tmp_path):
+    hunt, replay = [line for line in COMMANDS if "hunt" in line.words]
+    (advice,) = re.findall(r"replay: (raclette hunt .*)", terminal(hunt.text))
+    assert {*advice.split(), "--explore"} == set(replay.words)
+    (page,) = re.findall(r"page: (\S+)", terminal(replay.text))
+    assert "Inside a replica" in (tmp_path / page).read_text("utf-8")
