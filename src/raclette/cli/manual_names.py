@@ -47,6 +47,7 @@ OTHER_NAMES = {
     "troubleshooting#health-states": "health-rules#health-states",
     "performance#explorer": "performance",
     "performance#mining-races": "performance",
+    "performance#relay-among-many-validators": "decisions#up-to-15-validators-relay-to-all",
     "performance#start-time": "performance",
     "secret-elections#count": "election-commands#count",
     "secret-elections#during-the-vote": "election-commands#during-the-vote",
