@@ -132,6 +132,23 @@ def test_nodes_that_all_crash_keep_the_height_that_they_had_reached(fidelity):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("fidelity", ["full", "engine"])
+@pytest.mark.parametrize(
+    ("first", "second", "predicted"),
+    [
+        (crash(2, 3), {}, STALLS),
+        (crash(2, 3, **{"for": "1s"}), {}, HOLDS),
+        (crash(2, 3, **{"for": "1500ms"}), {"for": "0s"}, STALLS),
+        (crash(0, 1, 2, 3, **{"for": "3s"}), {"nodes": [0, 1, 2, 3], "wipe": True}, FORKS),
+    ],
+    ids=["within-permanent", "back-to-back", "then-permanent", "wiped-while-down"],
+)
+def test_overlapping_crashes_keep_a_node_down_until_the_last_ends(fidelity, first, second, predicted):
+    case = Case([first, crash(2, 3, at="3s", **{"for": "1s"}) | second], predicted, None)
+    check(run_seed(scenario_of("pbft", fidelity, case), 1).report, "pbft", case)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fidelity", ["full", "engine"])
 def test_majority_that_stalls_although_it_has_a_quorum_fails(fidelity):
     heavy_loss = {"kind": "impair", "at": "2s", "for": "1000h", "loss": "99.9%"}
     report = run_seed(scenario_of("pbft", fidelity, Case([crash(3), heavy_loss], STALLS, None)), 1).report

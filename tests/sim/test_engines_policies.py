@@ -140,7 +140,6 @@ def test_gossip_reaches_each_engine_exactly_once() -> None:
             {"faults": (Pause(0, 1, SECOND),)},
             'faults.0: a run with fidelity = "engine" cannot simulate the fault Pause',
         ),
-        ({"faults": (Crash(5, 1), Crash(9, 1))}, "faults: node 1 crashes at 9 ns while it is still down"),
         ({"parameters": {"windw": 3}}, "config.protocol.windw"),
     ],
 )

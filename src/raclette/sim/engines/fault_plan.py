@@ -56,7 +56,7 @@ class Downtime(NamedTuple):
 
 
 class FaultPlan(NamedTuple):
-    """All faults of a run. The periods of `noise` do not overlap."""
+    """All faults of a run. The periods of `noise` do not overlap, nor do those of one node in `down`."""
 
     shut: tuple[BlockedLinks, ...] = ()
     noise: tuple[LinkNoise, ...] = ()
@@ -99,8 +99,7 @@ def make_plan(faults: Sequence[Fault], nodes: int, loss_ppm: int = 0, duplicate_
                     f'faults.{number}: a run with fidelity = "engine" cannot simulate the fault '
                     f'{type(span.fault).__name__}; use Crash, Partition, CutLink or Impair, or set fidelity = "full"'
                 )
-    _check_overlap(down)
-    return FaultPlan(tuple(blocked), tuple(_combined(impairments)), tuple(down))
+    return FaultPlan(tuple(blocked), tuple(_combined(impairments)), tuple(_merged(down)))
 
 
 def _combined(impairments: Sequence[tuple[int, int, LinkFaults]]) -> Iterator[LinkNoise]:
@@ -115,9 +114,12 @@ def _combined(impairments: Sequence[tuple[int, int, LinkFaults]]) -> Iterator[Li
             yield LinkNoise(begin, end, total.loss_ppm, total.duplicate_ppm, total.reorder_ppm, total.reorder_ns)
 
 
-def _check_overlap(down: list[Downtime]) -> None:
-    restart_at: dict[int, int] = {}
-    for downtime in sorted(down, key=lambda downtime: (downtime.node, downtime.begin)):
-        if downtime.begin <= restart_at.get(downtime.node, -1):
-            raise ConfigError(f"faults: node {downtime.node} crashes at {downtime.begin} ns while it is still down")
-        restart_at[downtime.node] = downtime.end
+def _merged(down: Sequence[Downtime]) -> list[Downtime]:
+    """Join a node's downtimes that overlap or touch: it restarts when the last ends, wiped if any of them wipes."""
+    merged: list[Downtime] = []
+    for downtime in sorted(down):
+        if merged and (last := merged[-1]).node == downtime.node and downtime.begin <= last.end:
+            merged[-1] = last._replace(end=max(last.end, downtime.end), wipe=last.wipe or downtime.wipe)
+        else:
+            merged.append(downtime)
+    return merged
