@@ -149,6 +149,17 @@ def test_overlapping_crashes_keep_a_node_down_until_the_last_ends(fidelity, firs
 
 @pytest.mark.slow
 @pytest.mark.parametrize("fidelity", ["full", "engine"])
+@pytest.mark.parametrize(("at", "lasting", "is_beyond"), [("2s", "1s", True), ("9h", "1s", False), ("2s", "9h", False)])
+def test_wipes_exceed_the_bound_only_if_the_nodes_return_during_the_run(fidelity, at, lasting, is_beyond):
+    case = Case([crash(2, 3, wipe=True, at=at, **{"for": lasting})], STALLS, None)
+    scenario = scenario_of("pbft", fidelity, case)
+    result = verdict("case", scenario, [run_seed(scenario, 1)])
+    assert result["beyond"] == result["runs"][0]["beyond"] == is_beyond
+    assert ("The wiped validators exceeded what pbft tolerates." in result["answer"]) == is_beyond
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fidelity", ["full", "engine"])
 def test_majority_that_stalls_although_it_has_a_quorum_fails(fidelity):
     heavy_loss = {"kind": "impair", "at": "2s", "for": "1000h", "loss": "99.9%"}
     report = run_seed(scenario_of("pbft", fidelity, Case([crash(3), heavy_loss], STALLS, None)), 1).report

@@ -108,6 +108,18 @@ def resolve_finished(scenario: Scenario, seeds: Iterable[int]) -> list[Resolved]
     return [resolve(scenario, seed) for seed in seeds]
 
 
+def excess_in_run(resolved: Resolved, end_ms: int | None) -> str:
+    """Return `resolved.beyond` without the wiped validators that had not returned when the run ended at `end_ms`.
+
+    `end_ms` is None for an aborted run, in which every planned wipe counts.
+    """
+    if end_ms is None or not (resolved.beyond and resolved.faults):
+        return resolved.beyond
+    scenario, liars, votes = resolved.scenario, sorted(resolved.liars), resolved.votes
+    ended = [plan for plan in resolved.faults if (plan.at + plan.lasting) // MILLISECOND <= end_ms]
+    return _describe_excess(scenario, liars, votes) or _excess_by_wipes(scenario, liars, ended, votes)
+
+
 def _divide_hash_power(scenario: Scenario, seed: int) -> tuple[int, ...]:
     """Return each node's relative hash power by `[hash-power]`; without mining, 1 for each voter."""
     if not find_protocol(scenario.protocol.name).seals and "hash_power" in scenario.model_fields_set:

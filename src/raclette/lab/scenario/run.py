@@ -26,7 +26,7 @@ from raclette.lab.scenario.instant import run_instant
 from raclette.lab.scenario.metrics import measure
 from raclette.lab.scenario.model import Scenario
 from raclette.lab.scenario.notes import notes
-from raclette.lab.scenario.resolve import Resolved, refuse_excess_liars, resolve
+from raclette.lab.scenario.resolve import Resolved, excess_in_run, refuse_excess_liars, resolve
 from raclette.lab.scenario.summary import summarise
 from raclette.lab.scenario.translate import to_config
 from raclette.lab.workers import Died
@@ -119,12 +119,13 @@ def run_seed(
             "detail": "no block was ever made",
         }
         result = replace(result, agreed=False, violations=[no_progress])
-    report = result.to_json()
-    if not resolved.beyond:
+    excess = excess_in_run(resolved, result.virtual_ms)
+    report = replace(result, beyond=bool(excess)).to_json()
+    if not excess:
         key = "stop.settle" if scenario.fidelity == "full" else "stop.limit"
         advise_longer_run(report["violations"], key, has_liars=bool(scenario.liars))
-    if run_record is not None and resolved.beyond:  # the reason as text; empty within the tolerance
-        run_record.conditions.caveats.append(resolved.beyond)
+    if run_record is not None and excess:  # the reason as text; empty within the tolerance
+        run_record.conditions.caveats.append(excess)
     metrics = measure(scenario.metrics, report, run_record, race=is_race) if run_record is not None else {}
     analysis = analyse_run(run_record) if run_record is not None and not is_race else RunAnalysis()
     committees = committees_of(run_record) if run_record is not None else {}
@@ -207,7 +208,8 @@ def verdict(name: str, scenario: Scenario, outcomes: Sequence[Outcome]) -> dict[
     single_run = outcomes[0].report | outcomes[0].committees if len(outcomes) == 1 else {}
     first_report, is_race = outcomes[0].report, scenario.fidelity == "instant"
     # Stakes and liars depend on the seed, so `resolve` repeats each run's draws. The first reason stands for all.
-    beyond_reason = next((reason for o in outcomes if (reason := resolve(scenario, o.seed).beyond)), "")
+    excesses = (excess_in_run(resolve(scenario, o.seed), o.report.get("virtual_ms")) for o in outcomes)
+    beyond_reason = next(filter(None, excesses), "")
     metrics = summarise([outcome.metrics for outcome in outcomes])
     # For some mining attacks a paper's formula predicts a metric. Show that value beside the measured one.
     for metric, value in first_report.get("attack", {}).get("published", {}).items():
