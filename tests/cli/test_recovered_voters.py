@@ -2,6 +2,7 @@
 
 import random
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -10,10 +11,12 @@ from cli.test_treasury_commands import BOB, SECTION, SPARE, founded
 from cli.test_wages import recover
 from raclette.chain.presets import sample_key
 from raclette.cli.output import REFUSED
+from raclette.ledgers.community.treasury import queries
 from raclette.primitives.keys import checksum_address
 
 pytestmark = pytest.mark.slow
 OPEN = ("election", "open", "rules", "New rules?", "-cYes", "-cNo", "--from=alice")
+SECRET = ("--trustee=Tea", "--lasting=1h", "--page=https://club.example", "--yes")
 ADD = ("election", "add-voters", "rules", "--from=alice")
 VOTE = ("election", "vote", "rules", "Yes", "--again", "--from")
 
@@ -23,7 +26,7 @@ def town(shell, people, tmp_path, monkeypatch):
     """A community with the members "ben" and "cleo", whose first keys the wallet calls bob and carol."""
     monkeypatch.chdir(tmp_path)
     people.keep("carol", sample_key(2), PASSPHRASE)
-    with founded(shell, section=SECTION | {"recoverySeconds": 1}) as community:
+    with founded(shell, section=SECTION | {"recoverySeconds": 1}, rules=3, secretBallots=True) as community:
         assert shell("permissions", "grant", SPARE, "send", "--from=alice").code == 0
         for name, key in (("ben", "bob"), ("cleo", "carol")):
             assert shell("register", name, "--from", key).code == 0
@@ -64,7 +67,15 @@ def test_retired_address_is_refused_with_its_last_successor(town, shell, people)
     recover(town, people, "ben", 5)
     recover(town, people, "ben", 6)
     Path("minutes.txt").write_text("minutes")
-    for command in ((*OPEN, "-v", BOB), ("file", "share", "minutes.txt", "--for=bob", "--from=alice")):
+    (people.folder / "key-5.json").unlink()  # so no source has the public key of that account
+    for command in (
+        (*OPEN, "-v", BOB),
+        (*OPEN, *SECRET, "-v", f"{BOB},cleo"),
+        ("file", "share", "minutes.txt", "--for=bob", "--from=alice"),
+        ("file", "share", "minutes.txt", "--for", checksum_address(sample_key(5).address), "--from=alice"),
+        ("permissions", "grant", BOB, "issue", "--from=alice"),
+        ("permissions", "revoke", BOB, "send", "--from=alice"),
+    ):
         assert f"has moved to {checksum_address(sample_key(6).address)}" in shell.refusal(REFUSED, *command)
 
 
@@ -80,3 +91,15 @@ def test_new_key_of_an_unfinished_recovery_is_not_enrolled(town, shell):
     new_key = checksum_address(sample_key(5).address)
     town.run(f"recover ben {new_key} -y --from alice")
     assert "unfinished recovery of ben" in shell.refusal(REFUSED, *OPEN, "-v", f"ben,{new_key}")
+
+
+def test_secret_election_gives_no_second_link_to_the_new_address_of_a_voter(town, shell, people):
+    with patch("time.time", lambda: town.backend.head.timestamp):
+        assert shell(*OPEN, *SECRET, "-v", f"ben {BOB}", "-v", SPARE).code == 0
+    recover(town, people, "ben", 5)
+    recover(town, people, "ben", 6)
+    with patch.object(queries, "answer", wraps=queries.answer) as answer:
+        refusal = shell.refusal(REFUSED, *ADD, "--yes", "-v", checksum_address(sample_key(6).address))
+    assert f"has a link as ben {BOB}" in refusal
+    assert SPARE not in str(answer.call_args_list)  # the node does not learn which members are on the list
+    assert shell(*ADD, "--yes", "-v", f"ben {BOB}", "-v", "dora", "--json").json["new"] == 1

@@ -74,11 +74,11 @@ class Community:
 
 
 @contextmanager
-def founded(shell, others=0, section=SECTION, is_page=False):
+def founded(shell, others=0, section=SECTION, is_page=False, **more_parameters):
     balances = {checksum_address(RESERVE): 900, ALICE: 50, BOB: 50} | {f"0x1{one:039}": 1 for one in range(others)}
     alloc = {account: {"balance": str(units * ETHER)} for account, units in balances.items()}
     parameters = {"treasury": section, "permissions": {"admin": [ALICE], "send": "alloc", "issue": []}}
-    genesis = Genesis("pbft", "community", CHAIN_ID, alloc=alloc, ledger_parameters=parameters)
+    genesis = Genesis("pbft", "community", CHAIN_ID, alloc=alloc, ledger_parameters=parameters | more_parameters)
     backend = Backend(genesis)
     methods = page_methods(backend.genesis.hash) if is_page else None
     with contextmanager(serve)(backend=backend, methods=methods) as world:

@@ -10,7 +10,7 @@ from raclette.wallet.client import RpcClient
 from raclette.wallet.elections import query_in_batches
 from raclette.wallet.names import call_if_supported
 from raclette.wallet.rpc_errors import refusing_malformed
-from raclette.wallet.treasury import successors_of
+from raclette.wallet.treasury import read_members, read_treasury, successors_of
 
 
 async def _treasury_settings(client: RpcClient) -> dict[str, Any]:
@@ -33,6 +33,15 @@ async def current_members(client: RpcClient, accounts: Sequence[bytes]) -> list[
     if moves:
         raise Refused("account-moved", f"{listing(moves)}; use the new address, or the member's registered name")
     return members
+
+
+async def retired_among(client: RpcClient, accounts: Sequence[bytes]) -> dict[bytes, list[bytes]]:
+    """Return the retired accounts, each with its successors in order. No query names an account of a present member."""
+    if (await _treasury_settings(client)).get("recoverySeconds") is None:
+        return {}
+    present = {parse_address(member["address"]) for member in await read_members(client, await read_treasury(client))}
+    successors = {account: await successors_of(client, account) for account in accounts if account not in present}
+    return {account: later for account, later in successors.items() if later}
 
 
 async def voted_earlier(client: RpcClient, election: str, accounts: Sequence[bytes]) -> dict[bytes, str] | None:

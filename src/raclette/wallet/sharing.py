@@ -35,6 +35,7 @@ from raclette.store.shared_folder import SharedFolder
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient, as_url
 from raclette.wallet.download import Absent, Downloader, NotFetched, parse_link
+from raclette.wallet.members import current_members
 from raclette.wallet.names import Names
 from raclette.wallet.pruned_nodes import first_block, pruning_note
 from raclette.wallet.received_files import Destination, Incoming
@@ -75,12 +76,13 @@ async def require_ledger(client: RpcClient) -> tuple[str, ...]:
     return capabilities
 
 
-async def reader_key(names: Names, name: str) -> bytes:
+async def reader_key(client: RpcClient, names: Names, name: str) -> bytes:
     """Return the public key (33 bytes) for a name, address or hex key. Raises ConfigError, Refused."""
     if key := _PUBLIC_KEY.fullmatch(bare(name).lower()):
         return bytes.fromhex(key[1])
     reader = await names.resolve(name)
     if reader.public_key is None:
+        await current_members(client, [reader.address])  # a recovery also moves the published key
         message = f"{name} has published no public key; ask them for it (`raclette wallet list --json` shows it)"
         raise Refused("no-public-key", message)
     return reader.public_key

@@ -103,7 +103,7 @@ def share(
         """Store the file, encrypted if it has readers, then publish its record on the chain."""
         await sharing.require_ledger(client)
         lookup = names_at(client, user_wallet)
-        public_keys = [await sharing.reader_key(lookup, name) for name in names]
+        public_keys = [await sharing.reader_key(client, lookup, name) for name in names]
         await current_members(client, [key_and_address(public_key)[1] for public_key in public_keys])
         chain_id = await operations.chain_id(client)
         digest, size = sharing.hash_of(file)

@@ -45,6 +45,7 @@ from raclette.primitives.signing import NODE_ID_BYTES, parse_node_id
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
+from raclette.wallet.members import current_members
 from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.rpc_errors import RpcError
 from raclette.wallet.sending import StepRecorder
@@ -260,6 +261,9 @@ def _send_change(
         data = Change(is_grant, names, subjects).encode()
 
         async def submit(keep: StepRecorder) -> Sent:
+            if CONNECT not in names:
+                # The ledger accepts a revocation from a retired key, which would leave the member's permissions intact.
+                await current_members(client, subjects)
             return await _submit(client, key, data, await fetch_gas_price(client), keep)
 
         async def is_in_effect() -> bool:

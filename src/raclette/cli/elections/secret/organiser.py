@@ -20,6 +20,7 @@ The chain is read in three ways:
 - `session.status()` describes the election. There, "replaced" and "removed" are counts; the latter is absent if 0.
 """
 
+import re
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated, Any
@@ -54,6 +55,7 @@ from raclette.store.files import write_file
 from raclette.store.spreadsheets import to_csv
 from raclette.store.times import format_time
 from raclette.wallet.client import RpcClient
+from raclette.wallet.members import current_members, retired_among
 from raclette.wallet.secret_elections import organiser
 from raclette.wallet.secret_elections.details import Correction, match_rows, save_corrections
 from raclette.wallet.secret_elections.exposure import exposure_of
@@ -67,6 +69,7 @@ from raclette.wallet.secret_elections.session import Session
 
 # With fewer ballots, a voter can compute the others' choices from the result.
 DEFAULT_MIN_BALLOTS = 3
+_ACCOUNT_IN_NAME = re.compile(r"\b0x([0-9a-f]{40})\b", re.IGNORECASE)
 
 
 def listed_members(typed: Sequence[str] | None, file: Path | None, choices: Choices, command: str) -> list[Member]:
@@ -146,6 +149,8 @@ def open_secret(
         if saved.batches and not _batch_matches(saved.batches.get(1, []), people[role], page):
             message = f"{saved.path(1)} has links for other people, weights or another --page"
             raise ConfigError(f"{message}; repeat the earlier options, or use another --links or `election add-voters`")
+    if not files[VOTER].batches:  # an interrupted run must be able to finish
+        _refuse_other_keys(options.rpc, (), members)
     preview = [f"trustees: {', '.join(names)}; {threshold} of them can decrypt"]
     preview += [f"end: {format_time(closes)}; minimum of ballots: {quorum}"]
     # This line warns if the result may reveal votes through their weights.
@@ -238,6 +243,27 @@ def _refuse_second_links(invited: Sequence[Member], members: Sequence[Member]) -
             raise ConfigError(f"{message}; {advice}. To correct a voter, see `raclette election replace --help`")
 
 
+def _by_account(members: Sequence[Member]) -> dict[bytes, Member]:
+    """Return the members whose name contains the address of an account, by that address."""
+    return {bytes.fromhex(found[1]): one for one in members if (found := _ACCOUNT_IN_NAME.search(one.name))}
+
+
+def _refuse_other_keys(rpc: str, invited: Sequence[Member], new: Sequence[Member]) -> None:
+    """Raise Refused if a new member is named by a retired address, or by a later address of an invited member."""
+    invited_accounts, new_accounts = _by_account(invited), _by_account(new)
+
+    async def work(client: RpcClient) -> None:
+        retired = await retired_among(client, [*invited_accounts, *new_accounts])
+        await current_members(client, [account for account in retired if account in new_accounts])  # refuses these
+        for account, successors in retired.items():
+            if member := next((new_accounts[one] for one in successors if one in new_accounts), None):
+                message = f"{member} has a link as {invited_accounts[account]}, the address before a recovery"
+                raise Refused("duplicate-vote", f"{message}; that link stays valid, so leave this voter out")
+
+    if new_accounts:
+        at_node(rpc, work)
+
+
 async def _removed_people(session: Session, files: LinkFiles) -> set[tuple[str, str]]:
     """Return the identities of the people who were removed, and have no valid link since."""
     removed: set[tuple[str, str]] = set()
@@ -306,6 +332,7 @@ def add_secret(options: OrganiserOptions, members: Sequence[Member], json: bool)
             )
     _refuse_second_links([links[0].member for links in invited.values()], members)
     if new := [member for member in members if member.identity not in invited]:
+        _refuse_other_keys(options.rpc, [links[-1].member for links in invited.values()], new)
         weights = [one.weight for one in (*new, *(links[-1].member for links in invited.values()))]
         confirm_links(new, [exposure_of(weights)], yes=options.yes)
     unfinished = {one for number, batch in files.batches.items() if not files.is_finished(number) for one in batch}
