@@ -42,6 +42,7 @@ def test_single_typo_in_an_address_is_refused_or_read_as_typed(seed):
     [
         Genesis("nakamoto", "bank", alloc={"0x110x" + "11" * 18: MONEY, "0x" + "ab" * 20: MONEY}),
         with_storage({"0x01": "0x5", "0x1": "0x6"}),
+        with_storage({"0x0x1": "0x5", "0x1": "0x6"}),
     ],
 )
 def test_misread_file_begins_no_chain_but_continues_one(genesis, tmp_path):
@@ -58,7 +59,12 @@ def test_misread_file_begins_no_chain_but_continues_one(genesis, tmp_path):
 
 @pytest.mark.parametrize(
     ("storage", "warnings"),
-    [({"0x0": "1000"}, 1), ({"10": 1}, 1), ({"9": "0x1000", "0x0": 1000, "a0": "09", "1": f"{10:064}"}, 0)],
+    [
+        ({"0x0": "1000"}, 1),
+        ({"10": 1}, 1),
+        ({"0x0": "5e18"}, 1),
+        ({"9": "0x1000", "0x0": 1000, "a0": "09", "1": f"{10:064}"}, 0),
+    ],
 )
 def test_only_a_word_with_two_readings_gets_a_warning(storage, warnings):
     assert len(list(genesis_warnings(with_storage(storage)))) == warnings

@@ -3,6 +3,7 @@
 Chains may have begun with such a file, so its reading cannot change. Only a new chain is refused.
 """
 
+import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -14,6 +15,8 @@ from raclette.primitives.keys import ADDRESS_BYTES, parse_address
 
 # geth's dumps write a word with all its digits and without 0x. Nobody means such a word as decimal.
 _WORD_DIGITS = 64
+# A word that has another value as a decimal number: one from 10 on, or one with an exponent, such as 5e18.
+_TWO_READINGS = re.compile(r"0*[1-9]\d+|[1-9]\d*[eE]\d{1,2}")
 
 
 def refuse_if_misread(genesis: Genesis) -> None:
@@ -30,7 +33,8 @@ def genesis_warnings(genesis: Genesis, *, of_keys: bool = True) -> Iterator[str]
     if faults := list(_misreadings(genesis)):
         yield f"{_first_of(faults)}. A chain that has begun with this file must keep it unchanged"
     if words := list(_ambiguous_words(genesis)):
-        yield f"storage in quotes is hexadecimal: {_first_of(words)}; write 0x, or a decimal value without quotes"
+        advice = "for a new chain, write 0x, or a decimal value without quotes"
+        yield f"storage in quotes is hexadecimal: {_first_of(words)}; {advice}"
     if of_keys and genesis.extra_data != SAMPLE_MARK and (places := list(_public_keys(genesis))):
         yield (
             f"the private keys of sample accounts are public, so anyone can use their roles and money: "
@@ -50,7 +54,7 @@ def _misreadings(genesis: Genesis) -> Iterator[str]:
     for path, storage in _storages(genesis):
         first_spelling: dict[str, str] = {}
         for slot in map(str, storage):
-            first = first_spelling.setdefault(slot.lower().removeprefix("0x").lstrip("0"), slot)
+            first = first_spelling.setdefault(re.sub("^(0x)*0*", "", slot.lower()), slot)
             if first != slot:
                 yield f'{path} has one slot twice, as "{first}" and "{slot}", so only the last value counts'
 
@@ -58,7 +62,7 @@ def _misreadings(genesis: Genesis) -> Iterator[str]:
 def _ambiguous_words(genesis: Genesis) -> Iterator[str]:
     for path, storage in _storages(genesis):
         for word in (*storage, *storage.values()):
-            if isinstance(word, str) and len(word) < _WORD_DIGITS and word.isdecimal() and int(word) != int(word, 16):
+            if isinstance(word, str) and len(word) < _WORD_DIGITS and _TWO_READINGS.fullmatch(word):
                 yield f'"{word}" in {path} means {int(word, 16)}'
 
 
