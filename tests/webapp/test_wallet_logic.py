@@ -275,3 +275,7 @@ def test_activity_names_no_action_that_the_ledger_lacks(run, ledger):
 def test_activity_does_not_call_a_delegation_a_cancellation(run):
     assert titles_of(run, {"empty": (ANN, b"")}) == {"empty": "Transaction cancelled"}
     assert titles_of(run, {"empty": (ANN, b"")}, delegates=True) == {"empty": "Other transaction"}
+
+
+def test_activity_does_not_call_a_delegation_a_payment(run):
+    assert titles_of(run, {"empty": (BO, b"")}, delegates=True) == {"empty": "Other transaction"}

@@ -125,7 +125,7 @@ export class Item {
       this.kind = "message";
       if ("secret" in key) this.#open = () => openSealed(data, key, { chainId, from, to, nonce: BigInt(nonce) });
     } else {
-      this.kind = isDirect && !data.length ? "payment" : "call";
+      this.kind = isDirect && !data.length && !(delegates && value === "0") ? "payment" : "call";
       this.peer = isDirect ? this.peer : to;
     }
   }
