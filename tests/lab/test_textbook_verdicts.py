@@ -289,6 +289,30 @@ def test_withholding_pool_takes_the_chain_only_with_a_majority(strategy, fidelit
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("fidelity", ["instant", "full"])
+@pytest.mark.parametrize(("share", "predicted"), [(0.4, HOLDS), (0.65, FORKS)])
+def test_reverted_payment_is_a_violation_only_by_a_majority(fidelity, share, predicted):
+    """A minority succeeds now and then against one confirmation, as theory says. No depth resists a majority."""
+    raw = {"fidelity": fidelity, "protocol": {"name": "nakamoto", "difficulty_rule": "fixed"}, "beyond": True}
+    if fidelity == "instant":
+        raw["attacker"] = {"strategy": "private-chain", "share": share, "confirmations": 1, "blocks": 30}
+    else:
+        liars = [{"kind": "private-chain", "nodes": [0], "power": share, "confirmations": 1}]
+        raw |= {"nodes": 3, "liars": liars, "workload": {"count": 4}, "stop": {"blocks": 16}}
+    report = run_seed(scenario_from(raw), 1).report
+    (pool,) = (group for name, group in report["attack"]["groups"].items() if name != "honest")
+    assert pool["successes"] > 0
+    assert verdict_of(report) == predicted
+
+
+@pytest.mark.slow
+def test_majority_that_mines_honestly_is_no_violation():
+    raw = {"fidelity": "instant", "protocol": "nakamoto", "beyond": True}
+    raw["attacker"] = {"strategy": "honest", "share": 0.65, "blocks": 200}
+    assert verdict_of(run_seed(scenario_from(raw), 1).report) == HOLDS
+
+
+@pytest.mark.slow
 def test_double_spend_that_is_ahead_at_the_end_is_played_out():
     liars = [{"kind": "private-chain", "nodes": [0], "power": 0.8, "confirmations": 12}]
     raw = {"protocol": "nakamoto", "nodes": 3, "beyond": True, "liars": liars, "workload": {"count": 1}}

@@ -31,15 +31,13 @@ from raclette.protocols.mining import RuleError
 from raclette.protocols.nakamoto import Parameters
 from raclette.protocols.nakamoto.lab.backbone import (
     DEVIATIONS,
-    PREFIX_BEYOND,
-    PREFIX_MIN,
     STRETCH,
     STRETCH_MIN,
     most_of_attackers,
+    prefix_limit,
 )
 from raclette.protocols.parameters import parse_parameters
-from raclette.sim.attacks import InstantWorld, PrivateChain, safe_depth
-from raclette.sim.attacks.depth import SHARE_MAX
+from raclette.sim.attacks import InstantWorld, PrivateChain
 from raclette.sim.attacks.instant import EPOCH
 from raclette.sim.record import RunRecord
 from raclette.sim.revenue import DIGITS
@@ -279,16 +277,11 @@ Checker: TypeAlias = Callable[[Race], str]
 def _common_prefix(race: Race) -> str:
     """Check that no reorganisation is deeper than the attacker's hash power explains.
 
-    The limit is the depth that such an attacker overtakes once in 10**9 attempts (`safe_depth`). Above `SHARE_MAX`
-    (per mille) that depth is impractical. `PREFIX_BEYOND` then applies if `race.beyond`, and otherwise no limit.
     `CommonPrefix` in `protocols.nakamoto.lab.backbone` is the counterpart for whole nodes.
     """
     share_per_mille = -(-race.attacker.share * 1_000 // MILLION)  # rounded up
-    limit: int | None
-    if share_per_mille <= SHARE_MAX:
-        limit = max(PREFIX_MIN, safe_depth(share_per_mille))
-    else:
-        limit = PREFIX_BEYOND if race.beyond else None
+    is_majority, awaited = 2 * race.attacker.share >= MILLION, [race.spends.confirmations] if race.spends else []
+    limit = prefix_limit(share_per_mille, beyond=race.beyond, is_majority=is_majority, confirmations=awaited)
     depth = max(race.world.reorganisations, default=0)  # the keys are depths
     if limit is None or depth <= limit:
         return ""

@@ -16,6 +16,7 @@ configuration and each node's chain (`view_of`).
 """
 
 from collections import Counter
+from collections.abc import Iterable
 from math import isqrt
 
 from raclette.chain.header import Header
@@ -34,10 +35,12 @@ DEVIATIONS = 6
 # Chain quality is judged on the last `STRETCH` blocks, and only if the chain has at least `STRETCH_MIN`.
 STRETCH = 200
 STRETCH_MIN = 20
-# A reorganisation of `PREFIX_MIN` blocks is always allowed. `PREFIX_BEYOND` is the limit in runs whose attackers exceed
-# the tolerated share.
+# A reorganisation of `PREFIX_MIN` blocks is always allowed. `PREFIX_BEYOND` is the limit in runs with `beyond` whose
+# attackers have too much for a safe depth, but no majority.
 PREFIX_MIN = 12
 PREFIX_BEYOND = 24
+# A block counts as confirmed at this depth, unless a double spender's victim waits for less.
+CONFIRMATIONS = 6
 # `Pace` allows `PACE_HALVES` / 2 times the planned number of blocks, before margins. Halves keep this in integers.
 PACE_HALVES = 3
 
@@ -148,13 +151,25 @@ def most_of_attackers(found: int, byzantine: int, honest: int) -> int:
     return mean + DEVIATIONS * deviation + lead
 
 
-class CommonPrefix(_Backbone):
-    """Invariant: no honest node reverts more than k blocks at once.
+def prefix_limit(permille: int, *, beyond: bool, is_majority: bool, confirmations: Iterable[int]) -> int | None:
+    """Return the deepest reorganisation that is no violation if attackers have this share; None if any is allowed.
 
-    k is the depth at which a double spend succeeds once in 10**9 tries (`safe_depth`), and at least `PREFIX_MIN`, to
-    allow for forks between honest miners. Such forks also waste honest power, which raises the attackers' share.
-    Above a share of 45 %, `safe_depth` has no answer and nothing is checked. But a run that deliberately exceeds the
-    protocol's tolerance (`config.beyond`) then gets k = `PREFIX_BEYOND`, so that a successful attack is reported.
+    Up to 45 %, that is the depth at which a double spend succeeds once in 10**9 tries, and at least `PREFIX_MIN`, to
+    allow for forks between honest miners. Above, there is no guarantee, so only a run that deliberately exceeds the
+    protocol's tolerance (`beyond`) is checked. Against a majority no depth is safe, so such a run fails as soon as a
+    confirmed block is replaced. `confirmations` are the depths that the victims of double spenders wait for.
+    """
+    if permille <= SHARE_MAX:
+        return max(PREFIX_MIN, safe_depth(permille))
+    if not beyond:
+        return None
+    return min([CONFIRMATIONS, *confirmations]) - 1 if is_majority else PREFIX_BEYOND
+
+
+class CommonPrefix(_Backbone):
+    """Invariant: no honest node reverts more blocks at once than `prefix_limit` allows.
+
+    Forks between honest miners waste honest power, which raises the attackers' share.
     """
 
     name = "common-prefix"
@@ -175,7 +190,7 @@ class CommonPrefix(_Backbone):
             self.report(world, node, f"reorganisation of {depth} blocks exceeds the limit of {limit}")
 
     def _depth_limit(self, world: World) -> int | None:
-        """Return k, or None if there is no limit."""
+        """Return the `prefix_limit` of this run."""
         honest, byzantine = whole_parts(self.hash_powers(world))  # integers with the same ratio
         if honest < ROUNDING_PARTS:  # scale small numbers up, so that rounding `effective` down loses little
             honest, byzantine = honest * ROUNDING_PARTS, byzantine * ROUNDING_PARTS
@@ -183,9 +198,9 @@ class CommonPrefix(_Backbone):
         # Only one honest block at each height extends the chain.
         effective = honest * len(self.honest_blocks) // max(1, found)
         permille = -(-1000 * byzantine // max(1, byzantine + effective))  # the attackers' share, rounded up
-        if permille <= SHARE_MAX:  # 45 %
-            return max(PREFIX_MIN, safe_depth(permille))
-        return PREFIX_BEYOND if self.subject.config.beyond else None
+        config = self.subject.config
+        awaited = (value for liar in config.liars.values() for key, value in liar.parameters if key == "confirmations")
+        return prefix_limit(permille, beyond=config.beyond, is_majority=byzantine >= honest, confirmations=awaited)
 
 
 class ChainGrowth(_Backbone):
