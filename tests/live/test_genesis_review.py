@@ -5,11 +5,13 @@ import random
 from dataclasses import replace
 
 import pytest
+from structlog.testing import capture_logs
 
 from raclette.chain.genesis import Genesis, owners_of
 from raclette.chain.presets import SAMPLE_MARK, sample_key
 from raclette.live.genesis_review import genesis_warnings, refuse_if_misread
-from raclette.live.open_database import open_database
+from raclette.live.open_database import LARGE_BYTES, open_database
+from raclette.live.preflight import UnchangedDisk
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address, parse_address
 
@@ -55,6 +57,16 @@ def test_misread_file_begins_no_chain_but_continues_one(genesis, tmp_path):
     file.write_text(json.dumps(genesis.to_json(), indent=1))
     open_database(file, folder, with_chain=True, may_begin=True).store.close()
     assert ["must keep it unchanged" in warning for warning in genesis_warnings(genesis)] == [True]
+
+
+@pytest.mark.slow
+def test_check_warns_of_a_large_file_that_a_restart_does_not_parse(tmp_path):
+    file, folder = tmp_path / "genesis.json", tmp_path / "data"
+    file.write_text(json.dumps(with_storage({"0x01": "0x5", "0x1": "0x6"}).to_json()) + " " * LARGE_BYTES)
+    open_database(file, folder, with_chain=True).store.close()
+    with capture_logs() as logs:
+        open_database(file, folder, with_chain=True, may_begin=True, disk=UnchangedDisk(folder)).store.close()
+    assert [log["event"] for log in logs] == ["genesis-doubtful"]
 
 
 @pytest.mark.parametrize(

@@ -103,7 +103,7 @@ def open_database(
     if opened is None:
         with _without_gc():
             opened = _open_from_file(file, data, digest, database, with_chain, options, disk, may_begin=may_begin)
-    elif may_begin and len(data) < LARGE_BYTES:  # a large file is parsed only at the first start
+    elif may_begin and (len(data) < LARGE_BYTES or not disk.saves_changes):  # only a dry run parses a large file again
         with suppress(ConfigError):
             _warn_of(Genesis.from_json(data), of_keys=True)
     # We hold the database's lock, so no command is building a replacement for it (`database_swap`). Delete what a
