@@ -16,6 +16,9 @@ def amount(text):
     [
         "name,balance,note\nbob,1 250,50,",
         "name,balance,a,b\nbob,12,50,,",
+        "name,balance,note\nbob,12,.5,",
+        "name,balance,note\nbob,12.,50,",
+        "name,balance,note\nbob,1,'250,",
         "name;balance;note\nbob;12;50;",
         "name balance note\nbob 1\u00a0250",
     ],
