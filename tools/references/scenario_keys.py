@@ -103,6 +103,9 @@ Whole nodes, engines and the [testbed](../study/testbed.md) judge a run by the s
   required height. The summary and the report's `excused` name these nodes.
 - **A height that the workload cannot reach** is no violation. The summary and `unreachable_goal` name the mistake.
 - **A run that is too short** for its network fails `liveness`, and says what to raise.
+- **Hosts end a run at different times.** Whole nodes without a required height wait for every planned fault. Engines
+  end with their last block, and note later faults as unused; the load of voting engines begins at 1 s.
+- **Mining engines record no reorganisations**, so only their stale blocks show the branch that a partition has cost.
 """
 
 SETTINGS = """The names are fields of `NodeConfig` in the [Python API](python-api.md): {names}.
