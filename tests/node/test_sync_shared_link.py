@@ -190,6 +190,16 @@ FAST, SLOW = Source(100_000), Source(128)
 
 
 @pytest.mark.slow
+def test_overtaken_bodies_do_not_wait_for_the_busy_sender_of_their_headers():
+    """REP-6: the first peer sends the headers and two answers, and then withholds."""
+    liars = [Source(100_000, answers=count, feigns=feigns) for count, feigns in ((2, True), (1, False), (3, True))]
+    honest = (Source(100_000, 10), Source(1_000, 3))
+    sources = (liars[0], honest[0], liars[1], honest[1], liars[2], SLOW, Source(100_000, answers=1, feigns=True))
+    outcome = play_download(DownloadSchedule("pbft", 1, (*sources, honest[1]), (100_000,) * 31, 3_000, 1), "bursts")
+    assert outcome.happened["catch-up-ms"] < 14_000
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sources", "own", "seconds"),
     [

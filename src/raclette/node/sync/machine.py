@@ -473,8 +473,8 @@ class Sync:
         candidates = self._body_sources(now, wanted)
         quick = [peer for peer in candidates if self._peers[peer].slow_until <= now]
         # REP-6: once a peer has refused the body, prefer the `source`, which sent the header. Otherwise each other peer
-        # in turn could delay the block by an empty answer.
-        if wanted.refused and wanted.source in quick:
+        # in turn could delay the block by an empty answer. But do not wait for a source that is not quick to answer.
+        if wanted.refused and wanted.source in quick and not self._peers[wanted.source].awaits_slow_answer:
             quick = [wanted.source]
         free = [peer for peer in quick or candidates if not self._peers[peer].is_busy(self.limits)]
         return min(free, key=lambda peer: (self._peers[peer].requests, self._peers[peer].answer_ns or 0), default=None)

@@ -132,13 +132,13 @@ class SyncPeer:
         self.is_refuted, self.delivering_towards = True, 0
 
     def is_busy(self, limits: SyncLimits) -> bool:
-        """Return whether the peer has its limit of open requests, which is one while its deadline is extended.
+        """Return whether the peer has its limit of open requests: one if it is slow or its deadline is extended."""
+        return self.awaits_slow_answer or self.requests >= (limits.requests_per_peer if self.patience == 1 else 1)
 
-        A second request for bodies also needs a quick answer before it.
-        """
-        if self.body_requests and (self.answer_ns is None or self.answer_ns > ANSWER_TIME):
-            return True
-        return self.requests >= (limits.requests_per_peer if self.patience == 1 else 1)
+    @property
+    def awaits_slow_answer(self) -> bool:
+        """Whether a request for bodies is open, and no quick answer came before it."""
+        return self.body_requests > 0 and (self.answer_ns is None or self.answer_ns > ANSWER_TIME)
 
     def may_have(self, number: int) -> bool:
         """Return whether the peer claims to have reached this block, and not to have pruned it."""

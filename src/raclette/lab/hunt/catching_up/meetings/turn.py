@@ -101,10 +101,14 @@ class SyncingNode:
         return [peer for peer in ready if not self.is_slow(peer)] or ready
 
     def peers_to_ask(self, wanted: Wanted) -> list[bytes]:
-        """Return the peers to ask for the body: after a refusal only its source, if that is ready and not slow."""
+        """Return the peers to ask for the body: after a refusal only its source, if that is ready and quick."""
         ready = self.ready_peers(self.body_holders(wanted))
         is_source_next = wanted.refused and wanted.source in ready and not self.is_slow(wanted.source)
-        return [wanted.source] if is_source_next else ready
+        return [wanted.source] if is_source_next and not self._owes_slow_answer(wanted.source) else ready
+
+    def _owes_slow_answer(self, peer: bytes, sent: int = 0) -> bool:
+        peer_state = self.sync._peers[peer]
+        return peer_state.body_requests > min(sent, 1) and not 0 < (peer_state.answer_ns or 0) <= ANSWER_TIME
 
     def is_slow(self, peer: bytes) -> bool:
         """Return whether the peer has recently kept the node waiting."""
@@ -113,7 +117,7 @@ class SyncingNode:
     def is_busy(self, peer: bytes, sent: int = 0) -> bool:
         """Return whether the peer has its limit of open requests, not counting `sent` that this turn has made."""
         peer_state = self.sync._peers[peer]
-        if peer_state.body_requests > min(sent, 1) and not 0 < (peer_state.answer_ns or 0) <= ANSWER_TIME:
+        if self._owes_slow_answer(peer, sent):
             return True
         # `patience` multiplies the deadline of a peer that has answered late. Such a peer gets one request at a time.
         requests_max = self.sync.limits.requests_per_peer if peer_state.patience == 1 else 1
