@@ -211,6 +211,8 @@ class Steps:
         if event == "line" or (event == "opcode" and _jumps_to_itself(frame)):
             self.used += 1
             if self.used > self.limit:
+                if frame.f_trace_opcodes:  # Python 3.11.0 loses a line event's error if an opcode event follows
+                    frame.f_trace_opcodes = False
                 raise OutOfSteps(self)
         return self._on_line
 
