@@ -74,6 +74,8 @@ def _methods() -> Iterator[str]:
 def _scenario_keys() -> Iterator[str]:
     """Yield the keys and kinds in the generated reference, which the gate compares with the code."""
     for section in manual.sections(manual.read("scenario-keys")[1]):
+        if section.anchor == "what-each-host-supports":
+            continue  # that table only repeats keys, and its rows may change
         for row in re.findall(r"(?m)^\| `.*", section.text):
             yield from (f"scenario {section.anchor} {key}" for key in re.findall("`(.+?)`", row.split("|")[1]))
 
