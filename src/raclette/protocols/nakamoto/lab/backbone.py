@@ -35,8 +35,8 @@ DEVIATIONS = 6
 # Chain quality is judged on the last `STRETCH` blocks, and only if the chain has at least `STRETCH_MIN`.
 STRETCH = 200
 STRETCH_MIN = 20
-# A reorganisation of `PREFIX_MIN` blocks is always allowed. `PREFIX_BEYOND` is the limit in runs with `beyond` whose
-# attackers have too much for a safe depth, but no majority.
+# A reorganisation of `PREFIX_MIN` blocks is allowed unless the attackers have a majority. `PREFIX_BEYOND` is the limit
+# in runs with `beyond` whose attackers have too much for a safe depth, but no majority.
 PREFIX_MIN = 12
 PREFIX_BEYOND = 24
 # A block counts as confirmed at this depth, unless a double spender's victim waits for less.
