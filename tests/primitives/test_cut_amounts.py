@@ -19,6 +19,7 @@ def amount(text):
         "name,balance,note\nbob,12,.5,",
         "name,balance,note\nbob,12.,50,",
         "name,balance,note\nbob,1,'250,",
+        "name,balance,note\nbob,1,\u2019250,",
         "name;balance;note\nbob;12;50;",
         "name balance note\nbob 1\u00a0250",
     ],

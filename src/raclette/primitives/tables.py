@@ -199,7 +199,7 @@ class Table:
             is_cut = _GROUPED_THOUSANDS.fullmatch(f"{text} {rest}") is not None
         else:
             is_cut = self.header is not None and row.width > self.header.width
-        if is_cut and re.search(r"\d\.?$", text) and re.match(r"[.']?\d", rest):
+        if is_cut and re.search(r"\d\.?$", text) and re.match(r"[.'’]?\d", rest):
             message = f"{quoted(text + self.delimiter + rest)} may be one amount or two cells"
             advice = "use semicolons between cells, and give each row as many as the header"
             raise TextError(f"{message}; {advice}", row.line)
