@@ -76,13 +76,14 @@ _MINING_HEAD = """
 
 **The best attack on `publish-or-perish` earns more than the paper says**: 0.652 instead of 0.64 at a share of 0.48,
 which is outside the tolerance, as are the shares 0.4 and 0.45. When honest miners extend the attacker's branch, the
-authors' process drops the uncle of a withheld block, and counts an uncle for the honest block even if none exists.
-The rows "in the authors' model" adopt both simplifications to explain that difference, so they are no blind test.
-`raclette lab attack` makes neither, and the rule's engines pay what it computes.
+authors' process drops the uncle of a withheld block, and counts an uncle for the honest block even if none exists. The
+rows "in the authors' model" adopt both simplifications to explain that difference, so they are no blind test.
+`raclette lab attack` makes neither simplification, and the rule's engines pay what it computes.
 
-**With `--set k=1` or `k=2`, rows at large shares are unjudged.** In the authors' code, a difference in weight
-above the longest race overflows into the attacker's number of blocks, which raises their figures. At depth 8 and a
-share of 0.48 it gives 0.7270 and 0.6631; without the overflow 0.7123 and 0.6396; the search 0.7123 and 0.6397.
+**With `--set k=1` or `k=2`, rows at large shares are unjudged.** In the authors' code, a difference in weight above
+the longest race overflows into the attacker's number of blocks, which raises their figures. At depth 8 and a share of
+0.48 their code gives 0.7270 and 0.6631. Without the overflow, their code gives 0.7123 and 0.6396, and Raclette's
+search gives 0.7123 and 0.6397.
 
 **Sapirshtein et al.** give seven revenues for gamma 0 and races of up to 95 blocks. At a share of 0.475,
 `raclette lab attack` finds 0.80184, which misses their 0.80172 by more than the tolerance of 0.0001.
