@@ -13,23 +13,12 @@ from raclette.lab.experiments import experiments, find, no_progress
 from raclette.lab.experiments.chain_growth import growth, growth_error
 from raclette.lab.experiments.chain_quality import quality_bound
 from raclette.lab.experiments.committee import seats, tail_probability, tail_probability_by_seats
-from raclette.lab.experiments.contract import FAIL, PASS, UNJUDGED, Result
+from raclette.lab.experiments.contract import FAIL, PASS, UNJUDGED, Result, Row
 from raclette.lab.experiments.ghost import longest_chain_share, measure
 from raclette.lab.experiments.gossip import flood_theory, push_theory
-from raclette.lab.experiments.hops import TIMEOUT_DELAYS
 from raclette.lab.experiments.propagation_model import measure_propagation
 from raclette.lab.experiments.published import require_published
-from raclette.lab.experiments.reference import (
-    _BFT_HEAD,
-    _HEAD,
-    _MINING_HEAD,
-    SEED,
-    bft_table,
-    page,
-    row_start,
-    sources,
-    write_report,
-)
+from raclette.lab.experiments.reference import bft_table, page, row_start, sources, write_report
 from raclette.lab.experiments.tree_delay import mine_tree
 from raclette.protocols.pbft.lab.costs import COSTS
 from raclette.sim.pow import run_pow
@@ -179,10 +168,27 @@ def test_the_page_has_every_experiment_as_it_is_and_no_failed_row() -> None:
 
 def test_renewing_the_page_keeps_its_sentences() -> None:
     def sentences(text: str) -> list[str]:
+        text = re.sub(r"(?<=Measured with Raclette )[\d.]*\d", "", text)
         return [line for line in text.splitlines() if line and not line.startswith("|")]
 
-    generated = _HEAD.format(seed=SEED, version="") + _BFT_HEAD.format(patience=TIMEOUT_DELAYS) + _MINING_HEAD
-    written = re.sub(r"(?<=Measured with Raclette )[\d.]*\d", "", DOCS.read_text(encoding="utf-8"))
+    # A section appears only if one of its experiments has a row, and the mining table takes only printed values.
+    row = Row(
+        "any",
+        {},
+        simulated=1,
+        low=1,
+        high=1,
+        published=1,
+        origin="printed",
+        closed_form=None,
+        tolerance=0,
+        grounds="",
+        verdict=PASS,
+        trials=1,
+        seed=1,
+    )
+    generated = page([(experiment, Result((row,))) for experiment in experiments()])
+    written = DOCS.read_text(encoding="utf-8")
     assert sentences(written) == sentences(generated), "edit the text in lab/experiments/reference.py too"
 
 
