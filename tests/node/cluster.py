@@ -31,7 +31,7 @@ HOP = MILLISECOND
 
 
 class Cluster:
-    """Linked `replicas` and non-voting `observers` on virtual time; `patient` defers vote verification."""
+    """Linked `replicas` and non-voting `observers` on virtual time."""
 
     def __init__(
         self,
@@ -39,7 +39,6 @@ class Cluster:
         observers: int = 0,
         accounts: int = 20,
         gather: int = 0,
-        patient: bool = False,
         protocol: str = "pbft",
         signers: list[Ed25519Signer] | None = None,
     ) -> None:
@@ -54,9 +53,6 @@ class Cluster:
         self.gather = gather
         # Further fields of the next started nodes' `NodeConfig`.
         self.more: dict[str, Any] = {}
-        self.verifier = Ed25519Verifier() if patient else None
-        # Deferred votes, as (index of the receiver, kind of vote).
-        self.aside: list[tuple[int, str]] = []
         # Peers whose frames are reported as still queued at the gates.
         self.unheard: frozenset[bytes] = frozenset()
         self.now = START
@@ -73,9 +69,7 @@ class Cluster:
         """Create and connect these nodes (all by default); `resets` are in their data folders."""
         for index in indexes or range(len(self.signers)):
             beneficiary = sha256(self.signers[index].public_key)[:20]
-            config = NodeConfig(
-                self.genesis, self.signers[index], beneficiary, gather=self.gather, verifier=self.verifier, **self.more
-            )
+            config = NodeConfig(self.genesis, self.signers[index], beneficiary, gather=self.gather, **self.more)
             node = Node(config, self.stores[index])
             for reset in resets:
                 node.reset_validators(0, reset)
@@ -117,10 +111,6 @@ class Cluster:
     def inject(self, index: int, peer: int, frame: bytes) -> None:
         """Deliver a frame as if `peer` had sent it. Raises PeerFault if the gate rejects it."""
         node, sender = self.node(index), self.signers[peer].public_key
-        kind = node.put_aside(sender, frame)
-        if kind:
-            self.aside.append((index, kind))
-            return
         parcel = node.gate.open(frame, Ed25519Verifier())
         self._do(index, node.handle(Delivered(self.now, sender, parcel)))
 

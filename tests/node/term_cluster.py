@@ -44,7 +44,7 @@ class TermCluster(Cluster):
     """`founders` validators among `nodes` nodes."""
 
     def __init__(self, protocol: str, founders: int, nodes: int, **more: Any) -> None:
-        super().__init__(founders, nodes - founders, patient=True, protocol=protocol)
+        super().__init__(founders, nodes - founders, protocol=protocol)
         self.more = more
         self.ids = [signer.public_key for signer in self.signers]
         self._unpaid = iter(_transfers(self.genesis.chain_id))

@@ -13,7 +13,7 @@ from test_deep_forks import Net
 
 from raclette import PROTOCOLS
 from raclette.engine.effects import Finalize
-from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, TimerFired
+from raclette.engine.events import BlockReceived, Event, Pending, Received, TimerFired
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node.consensus.engine_blame import NON_VALIDATORS, NON_VALIDATORS_MAX, TRIAL_MAX, Trials
 from raclette.node.consensus.engine_restart import REASON
@@ -95,25 +95,6 @@ def test_author_of_reproducible_errors_is_not_banned_and_restarts_engine_a_few_t
     cluster.run(120_000)
     assert node.penalties.banned_for(liar) == 0
     assert 4 <= node.penalties.counts()[REASON] <= 12
-
-
-def test_votes_are_read_one_by_one_after_error_in_gathered_ones() -> None:
-    cluster = Cluster(patient=True).start()
-    node: Any = cluster.nodes[0]
-    node.config = replace(node.config, restarts_engine=True)
-    handle = node.engine.handle
-
-    def fail(event: Event) -> Any:
-        if isinstance(event, Gathered):
-            raise IndexError
-        return handle(event)
-
-    node.engine.handle = fail
-    _pay(cluster)
-    assert any(isinstance(effect, Noted) and effect.what == "engine-restarted" for _, effect in cluster.effects)
-    assert node.votes is None
-    assert node.penalties.counts() == {}
-    assert len(cluster.heads()) == 1
 
 
 def test_node_skips_and_does_not_relay_block_that_raises_error_in_engine(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -13,7 +13,7 @@ SETTLED = 20
 
 def settled(observers: int = 0) -> tuple[Cluster, list[bytes]]:
     """Return four validators after SETTLED blocks, and further transfers."""
-    cluster = Cluster(observers=observers, patient=True)
+    cluster = Cluster(observers=observers)
     cluster.start(0, 1, 2, 3)
     raws = transfers(cluster, SETTLED + 10)
     frames_for(cluster, raws[:SETTLED])
@@ -64,7 +64,7 @@ def test_validator_that_keeps_missing_the_votes_soon_gets_each_block_at_once() -
 
 
 def test_observer_that_loses_its_eager_link_grafts_another() -> None:
-    cluster, cut = Cluster(observers=1, patient=True), {0, 1}
+    cluster, cut = Cluster(observers=1), {0, 1}
     cluster.keep = lambda sender, receiver, sent: 4 not in (sender, receiver) or cut.isdisjoint((sender, receiver))
     raws = transfers(cluster.start(), SETTLED + 3)
     for index in cut:
@@ -78,7 +78,7 @@ def test_observer_that_loses_its_eager_link_grafts_another() -> None:
 
 
 def test_validator_that_misses_the_seals_takes_the_certificate_from_the_announcement() -> None:
-    cluster = Cluster(patient=True, protocol="mysticeti")
+    cluster = Cluster(protocol="mysticeti")
     # Not node 3, which announces this block.
     cluster.keep = lambda sender, receiver, sent: receiver != 2 or sent.kind != "seal"
     frames_for(cluster, transfers(cluster.start(), 1), 100)
@@ -88,7 +88,7 @@ def test_validator_that_misses_the_seals_takes_the_certificate_from_the_announce
 
 
 def test_included_transactions_are_not_announced() -> None:
-    cluster = Cluster(accounts=100, patient=True)
+    cluster = Cluster(accounts=100)
     raws = transfers(cluster.start(), 110)
     for start in range(0, 100, 20):  # their duplicates make the links between backups lazy
         frames_for(cluster, raws[start : start + 20], 1)

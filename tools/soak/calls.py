@@ -12,7 +12,6 @@ from raclette.node.node import Node
 INPUTS = {
     "node": (
         "handle",
-        "put_aside",
         "submit",
         "submit_many",
         "submit_approvals",
@@ -30,7 +29,7 @@ INPUTS = {
 }
 # The other public methods and properties. A test fails for one that is in neither table.
 READ_ONLY = {
-    "node": ("is_needed", "newcomers", "gains", "refuses", "mines", "signs", "votes_cast", "reset_ahead"),
+    "node": ("is_needed", "newcomers", "gains", "refuses", "put_aside", "mines", "signs", "votes_cast", "reset_ahead"),
     "gate": ("is_heavy", "cut", "term"),
     "store": ("get", "get_many", "scan", "snapshot", "sync", "close"),
 }

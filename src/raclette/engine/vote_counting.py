@@ -9,11 +9,12 @@ An engine opts in with `ballot(message)`, which may depend only on the message a
 - only an author's first statement at a place is counted; others are delivered at once after it, to show equivocation;
 - a node's own votes count from the moment it sends them;
 - when the count of equal statements reaches a number in `acts_at`, all held votes are delivered at once;
-- held votes are delivered before the next `TimerFired`, so a timeout does not overlook them (a whole node excepts
-  statements whose first vote is less than 100 ms old, which to the engine is a network delay);
+- held votes are delivered before the next `TimerFired`, so a timeout does not overlook them;
 - only votes that can no longer change anything are dropped (`useless_from`, `spent_from`).
 
-A host may also deliver every vote singly. The engine must be correct either way.
+Only `sim.engines` counts, since it has no Byzantine replicas: these could make the host's count differ from the
+engine's. Whole nodes deliver every vote singly, and use `ballot` only to skip votes of distant heights (`node.gate`).
+The engine must be correct either way.
 
 The *host* is the code that feeds events to a consensus engine. A vote's *place* is its phase, view and height; its
 *statement* is the value that it supports there, such as a block hash.

@@ -58,7 +58,6 @@ from raclette.node.host import (
     AcceptsBatches,
     ClockSet,
     Connected,
-    DefersVotes,
     Delivered,
     Disconnected,
     Drop,
@@ -257,8 +256,6 @@ class LiveHost:
         # the new transactions and the useful answers that all peers have sent so far.
         self._rater = node if isinstance(node, RatesPeers) else None
         self._useful_totals = self._rater.gains if self._rater is not None else lambda: Gains(transactions=0, answers=0)
-        # Offers the node a consensus frame to keep unverified, bypassing the scheduler; None if it cannot.
-        self._defer_vote = node.put_aside if isinstance(node, DefersVotes) else None
         self._clock = clock or NodeClock()
         self._now = 0  # the highest reading of `_clock` so far
         # The lead (ns) of the node's time over the system clock, as last reported to the node.
@@ -494,7 +491,7 @@ class LiveHost:
         if service is Service.NODE:
             if lane is Lane.TRANSACTIONS and self._disk_hangs:
                 return  # safe to drop, since the peer resends its transactions (REP-5)
-            if self._alive and not (lane is Lane.CONSENSUS and self._try_defer(peer, frame)):
+            if self._alive:
                 self.scheduler.receive(peer, lane, frame)
             return
         # The tracker service carries both the tracker's frames and peers' address gossip, so both handlers see it.
@@ -593,25 +590,14 @@ class LiveHost:
     def _on_sealed(self, header: Header) -> None:
         self._handle_event(NonceFound(self.now(), header))
 
-    def _try_defer(self, peer: bytes, frame: bytes) -> bool:
-        """Offer a consensus frame to the node; return True if it keeps the frame, and defers its verification."""
-        # The node returns the message's kind if it keeps the frame, and otherwise an empty string.
-        kind = self._defer_vote(peer, frame) if self._defer_vote is not None else ""
-        if kind:
-            self._count_received(kind, len(frame))
-        return bool(kind)
-
-    def _count_received(self, kind: str, size: int) -> None:
-        self.received[kind] += 1
-        self.received_bytes[kind] += size
-
     def _on_parcel(self, peer: bytes, parcel: Parcel) -> float:
         """Deliver a parcel; return its credit, the CPU seconds that are not charged to the peer's budget.
 
         The credit is infinite if the parcel moves the head, or answers a request with new data.
         """
         before = self._useful_totals()
-        self._count_received(parcel.kind, parcel.size)
+        self.received[parcel.kind] += 1
+        self.received_bytes[parcel.kind] += parcel.size
         effects = self._handle_event(Delivered(self.now(), peer, parcel))
         after = self._useful_totals()
         if after.answers > before.answers:

@@ -54,8 +54,7 @@ class NodeConfig:
 
     - `gather`: the most nanoseconds that a proposer under load waits for more transactions; 0 for no wait. More gives
       fewer, larger blocks, but adds latency. `batching` has the transaction counts that start and end the wait.
-    - `verifier`: the host's checker of signatures. With it, the node puts off verifying votes until they complete a
-      quorum, and skips surplus ones. With None, votes are verified on arrival.
+    - `verifier`: the host's checker of signatures, for the approvals that clients submit. None verifies Ed25519.
     - `listen_first`: the most nanoseconds that a starting miner waits to hear a peer's head, since its own may be old.
     - `mines_on_request`: the node mines only after a call of `Node.request_block`, and until its head changes.
     - `restarts_engine`: if a peer's message makes the engine raise, the node rebuilds the engine instead of ending.

@@ -236,10 +236,10 @@ class HostedNode(Protocol):
 
 @runtime_checkable
 class DefersVotes(Protocol):
-    """A node that saves signature checks by holding votes unverified until they matter, as for reaching a quorum."""
+    """A node with the method `put_aside`. No host calls it; the name exists for programs that import it."""
 
     def put_aside(self, peer: bytes, frame: bytes) -> str:
-        """Take over an unverified consensus frame and return its `Parcel.kind`, or "" if it must pass the gate now."""
+        """Return "", which says that the frame must pass the gate."""
 
 
 class Gains(NamedTuple):

@@ -35,7 +35,6 @@ from raclette.node.host import (
     Flush,
     HostedNode,
     HostEffect,
-    Lane,
     Misbehaved,
     NewFinal,
     NewHead,
@@ -44,7 +43,6 @@ from raclette.node.host import (
     Parcel,
     Transmit,
 )
-from raclette.node.node import Node
 from raclette.primitives.errors import PeerFault, Refused, StoreRefused
 from raclette.primitives.randomness import draw64
 from raclette.sim import fixed_point
@@ -62,7 +60,7 @@ MILLION = 1_000_000
 NO_PEERS: frozenset[bytes] = frozenset()
 _NOTICES = (NewHead, NewFinal, Accepted, Noted)
 # Aliases for speed: looking a member up in its enumeration costs as much as a call.
-_CONSENSUS, _SYNCED, _TIMER = Lane.CONSENSUS, Kind.SYNCED, Kind.TIMER
+_SYNCED, _TIMER = Kind.SYNCED, Kind.TIMER
 
 # An event that is built only when it is handled, since its first field is that time: (event class, the other fields).
 # A local client's submission is (None, (transaction,)).
@@ -210,22 +208,15 @@ class Host:
         """Pass an arrived frame through the gate to the node."""
         if self.processor is not None:
             self.processor.receive(frame)
-        elif not self._try_defer(frame):
+        else:
             self.happen(self._event_of(frame, self._world.open_frame(self.node, frame.payload)))
 
     def open(self, frame: Frame) -> Parcel | PeerFault | None:
-        """Open a frame that the CPU model has queued; return None if its link is gone or the node defers it."""
+        """Open a frame that the CPU model has queued; return None if its link is gone."""
         link = self._world.network.link(frame.sender, frame.receiver)
         if not link.up or link.session != frame.session:  # each reconnection is a new session
             return None
-        return None if self._try_defer(frame) else self._world.open_frame(self.node, frame.payload)
-
-    def _try_defer(self, frame: Frame) -> bool:
-        """Offer the node a frame to keep unverified for later, as it may with votes; return whether it took it."""
-        node = self.node
-        if frame.lane != _CONSENSUS or not isinstance(node, Node):
-            return False
-        return bool(node.put_aside(self._world.hosts[frame.sender].node_id, frame.payload))
+        return self._world.open_frame(self.node, frame.payload)
 
     def deliver(self, frame: Frame, opened: Parcel | PeerFault) -> tuple[HostEffect, ...]:
         """Pass an opened frame to the node; carry out and return its effects."""

@@ -176,7 +176,7 @@ class Processor:
         frame = next(self._frames[lane].popleft() for lane in next(self._lane_orders) if self._frames[lane])
         self._frames_per_sender[frame.sender] -= 1
         opened = self._host.open(frame)
-        if opened is None:  # the link is gone, or the node defers the frame
+        if opened is None:  # the link is gone
             return 0
         self._opened = frame, opened
         return EVENT_NS + len(frame.payload) * OPEN_BYTE_NS + self._verification_ns(opened)

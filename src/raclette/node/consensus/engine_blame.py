@@ -42,7 +42,7 @@ TRIALS_RESET_AFTER = 2 * MINUTE
 
 
 def sender_of(event: Event) -> bytes | None:
-    """Return the author of the event's message, or else its peer; None for local events and batches of votes."""
+    """Return the author of the event's message, or else its peer; None for local events."""
     if isinstance(event, Received):
         return author_of(event.message) or event.peer
     return event.peer if isinstance(event, BlockReceived) else None

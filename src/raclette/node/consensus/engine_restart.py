@@ -18,10 +18,9 @@ from traceback import extract_tb
 
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Accuse, Effect
-from raclette.engine.events import Event, Gathered, Received, Started
+from raclette.engine.events import Event, Received, Started
 from raclette.engine.message import carries_block
 from raclette.node.consensus.consensus_relay import ConsensusRelay
-from raclette.node.consensus.engine_blame import sender_of
 from raclette.node.outbound import Outbound
 from raclette.primitives.errors import PeerFault
 
@@ -41,11 +40,6 @@ CAUSED_BY_INPUT = (
 REASON = "engine-error"
 # Innermost frames of a traceback that are logged.
 FRAMES_LOGGED = 12
-
-
-def is_from_peers(event: Event) -> bool:
-    """Return whether the event brings a message, a batch of votes (`Gathered`) or a block of other nodes."""
-    return isinstance(event, Gathered) or sender_of(event) is not None
 
 
 def is_reproducible(event: Event, make_engine: Callable[[], Engine]) -> bool:
