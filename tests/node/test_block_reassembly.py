@@ -117,6 +117,17 @@ def test_reassembly_gives_up_after_the_maximum_of_attempts() -> None:
     assert len(assemblies) == 0
 
 
+def test_each_validator_is_asked_although_liars_before_it_use_up_the_attempts() -> None:
+    liars = [bytes([number]) * 32 for number in range(ATTEMPTS_MAX + 2)]
+    assemblies, block = Assemblies(lambda peer: peer != BOB), block_of(1)
+    for peer in (BOB, *liars, ALICE):
+        begin(assemblies, block, [], peer)
+    asked = []
+    while isinstance(step := assemblies.timed_out(block.hash), Ask):
+        asked.append(step.peer)
+    assert asked == [*liars, ALICE]
+
+
 def test_a_wrong_transaction_is_the_answerers_fault() -> None:
     assemblies, block = Assemblies(), block_of(1)
     begin(assemblies, block, [])

@@ -155,7 +155,7 @@ def flood_of(cluster: Cluster, key: int, count: int) -> list[bytes]:
 
 
 @pytest.mark.parametrize("claims", [False, True])
-def test_peer_that_floods_for_seconds_is_banned_whatever_it_claims(
+def test_validator_that_floods_for_seconds_is_rationed_whatever_it_claims(
     claims: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(relayed, "WORTHLESS_MAX", 10)
@@ -163,13 +163,11 @@ def test_peer_that_floods_for_seconds_is_banned_whatever_it_claims(
     node, flooder = cluster.node(0), cluster.signers[1].public_key
     (frame,) = flood_of(cluster, 7, 20)
     lie = encode_status(Status(sha256(b"nothing"), 10**9, 10**9, 0))
-    drops = []
     for second in range(4):
+        assert flooder not in node.penalties.rations
         for said in (lie, frame) if claims else (frame,):
-            parcel = node.gate.open(said, Ed25519Verifier())
-            effects = node.handle(host.Delivered(cluster.now + second * SECOND, flooder, parcel))
-            drops += [effect.reason for effect in effects if isinstance(effect, host.Drop)]
-    assert drops == ["worthless-transactions"]
+            node.handle(host.Delivered(cluster.now + second * SECOND, flooder, node.gate.open(said, Ed25519Verifier())))
+    assert (flooder in node.penalties.rations, node.penalties.banned_for(flooder)) == (True, 0)
 
 
 def test_peer_that_floods_is_banned_though_many_identities_claim_a_better_chain(

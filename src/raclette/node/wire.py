@@ -42,10 +42,16 @@ NO_EVIDENCE_MS = 2**32 - 1
 
 # Maps the first byte of each kind of answer to its field name, so that an unrequested answer can be refused unparsed.
 # That byte is protobuf's tag of the field: its number, followed by three bits with the wire type 2.
-ANSWERS = {
-    bytes((Frame.DESCRIPTOR.fields_by_name[name].number << 3 | 2,)): name
-    for name in ("headers", "bodies", "block_transactions")
-}
+
+
+def _first_byte(field: str) -> bytes:
+    """Return the protobuf tag with which a frame of this field begins."""
+    return bytes((Frame.DESCRIPTOR.fields_by_name[field].number << 3 | 2,))
+
+
+# By first byte, the frames that a node may refuse undecoded: answers to requests, and what a ration limits.
+ANSWERS = {_first_byte(name): name for name in ("headers", "bodies", "block_transactions")}
+RATIONED = {_first_byte(name): name for name in ("transactions", "announcement")}
 
 # A fast path for votes, which are most frames; protobuf would allocate a memory arena for each. The frame of a direct
 # consensus message without a body is a prefix (tags and lengths) that depends only on the payload's size, followed by

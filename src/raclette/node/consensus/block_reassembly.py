@@ -58,7 +58,8 @@ UNHEARD_MAX = 20
 MOVING_MAX = time_to_carry(BLOCK_BYTES_MAX) // ANSWER_TIMEOUT
 # Most waits for announced transactions while a peer that has the block is idle. Their announcer may withhold them.
 IDLE_WAITS_MAX = 1
-# The most requests for a block's body. After that, the block must come with its proof of finality or by block sync.
+# The most requests for a block's body, once each validator that has sent it was asked. After that, the block must come
+# with its proof of finality or by block sync.
 ATTEMPTS_MAX = 8
 
 
@@ -116,7 +117,18 @@ class _Offer:
 class _Pending:
     """One incomplete block. It waits for gossip (stages 1 and 2) while `attempts` is 0, and for answers after that."""
 
-    __slots__ = ("asked", "attempts", "awaited", "idle_waits", "offers", "owner", "timeouts", "waiting", "waits")
+    __slots__ = (
+        "asked",
+        "attempts",
+        "awaited",
+        "idle_waits",
+        "offers",
+        "owner",
+        "timeouts",
+        "tried",
+        "waiting",
+        "waits",
+    )
 
     def __init__(self, owner: bytes) -> None:
         # The peer against whose limit the block counts: its earliest remaining sender.
@@ -127,6 +139,7 @@ class _Pending:
         # An ordered set of the peers with unanswered requests. The timer is for the last one.
         self.asked: dict[bytes, None] = {}
         self.attempts = 0  # requests sent
+        self.tried: set[bytes] = set()  # the peers that have had a request, even if they have withdrawn since
         self.timeouts = 0  # timer firings while a request was open; never reset, so all requests share the extra time
         # `waits` counts timer firings before the first request, and `idle_waits` those at which a sender was idle.
         self.waits = self.idle_waits = 0
@@ -305,11 +318,16 @@ class Assemblies:
         pending = self._pending.get(block_hash)
         if pending is None:
             return None
-        if pending.attempts >= ATTEMPTS_MAX:
-            del self._pending[block_hash]
-            return None
         peers = list(pending.offers)
-        peer = peers[pending.attempts % len(peers)]
+        untried = [peer for peer in peers if peer not in pending.tried]
+        # Each validator gets one request, before other senders and beyond the limit, which liars could use up.
+        peer = next(filter(self._is_validator, untried), None)
+        if peer is None:
+            if pending.attempts >= ATTEMPTS_MAX:
+                del self._pending[block_hash]
+                return None
+            peer = untried[0] if untried else peers[pending.attempts % len(peers)]
+        pending.tried.add(peer)
         offer = pending.offers[peer]
         if (everything and pending.attempts) or offer.reassembly.is_whole:
             mark("whole-body-requested")

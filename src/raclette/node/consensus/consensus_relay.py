@@ -30,11 +30,12 @@ from raclette.chain.ledger import Transaction
 from raclette.chain.mempool import SHORT_ID_BYTES, Mempool
 from raclette.engine.contract import optional_members
 from raclette.engine.events import Received
-from raclette.engine.message import Message, author_of, carries_block
+from raclette.engine.message import Message, author_of, carries_block, is_closed
 from raclette.gossip.events import Topic
 from raclette.node.consensus.block_reassembly import OWNER as ASSEMBLY
 from raclette.node.consensus.block_reassembly import Ask, Assemblies, Ready, Step, Wait, Waiting
 from raclette.node.consensus.engine_port import EnginePort
+from raclette.node.consensus.relayed_blocks import RelayedBlocks
 from raclette.node.host import Lane
 from raclette.node.outbound import Outbound
 from raclette.node.peers.gossip_handler import GossipHandler
@@ -67,7 +68,11 @@ ANSWER_BYTES_MAX = BLOCK_BYTES_MAX
 INCLUDED_BYTES_MAX = 2 * BLOCK_BYTES_MAX
 # Completed blocks that are kept for sync: a few views of a pipelined engine.
 ASSEMBLED_MAX = 16
+# A validator's requests for one current proposal that are answered outside its budget: one for the missing
+# transactions, and one for the whole body. GRANTS_MAX bounds the pairs of validator and block that are remembered.
+GRANTS_PER_BLOCK, GRANTS_MAX = 2, 16_384
 
+K = TypeVar("K")
 T = TypeVar("T")
 
 
@@ -115,6 +120,9 @@ class ConsensusRelay:
         self.assembled: OrderedDict[bytes, Block] = OrderedDict()
         # Whether a block was completed since sync last looked at `assembled`. Sync's handler resets it.
         self.has_assembled = False
+        # (validator, block hash) -> the number of its requests that `grants_request` has granted.
+        self._grants: OrderedDict[tuple[bytes, bytes], int] = OrderedDict()
+        self._relayed_blocks = RelayedBlocks()
         # Gossip deals only in ids. These callbacks give it their frames, and say which ids need not be requested.
         gossip.serve(Topic.BLOCKS, self._payloads, lambda item: item in self._block_frames or item in self._statements)
 
@@ -196,7 +204,8 @@ class ConsensusRelay:
         """
         message = parsed.message
         if not carries_block(message):
-            if not parsed.public or self._is_new_statement(peer, message):
+            # An undecoded message can be any bytes, such as a block's header, so it must not mark its hash as seen.
+            if not parsed.public or is_closed(message) or self._is_new_statement(peer, message):
                 self._port.enqueue(Received(self._out.now, peer, message), straight=not parsed.public)
             return
         if parsed.public and self._port.engine.needs_certificate and author_of(message) is not None:
@@ -338,7 +347,7 @@ class ConsensusRelay:
 
     def asked(self, peer: bytes, ask: GetBlockTransactions) -> None:
         """Answer a request for transactions of a block; refuse it if the block is unknown."""
-        block = self._chain.block(ask.block_hash) or self._block_from_engine(ask.block_hash)
+        block = self._chain.block(ask.block_hash) or self._block_beside_chain(ask.block_hash)
         if block is None:
             self._out.transmit((peer,), Lane.BLOCKS, encode_gone(Topic.BLOCKS, (ask.block_hash,)), "gone")
             return
@@ -355,6 +364,30 @@ class ConsensusRelay:
             items.append((index, raw))
         frame = encode_block_transactions(ask.block_hash, items)
         self._out.transmit((peer,), Lane.BLOCKS, frame, "block-transactions")
+
+    def grants_request(self, peer: bytes, block_hash: bytes) -> bool:
+        """Count a request for transactions; return whether it is one of a validator's first for a current proposal."""
+        granted = self._grants.get((peer, block_hash), 0)
+        if granted >= GRANTS_PER_BLOCK or peer not in self._port.engine.validators():
+            return False
+        header = self._chain.header(block_hash)
+        # The last final block counts, since the asker may be about to finalise it.
+        if header.number < self._chain.finalized.number if header else self._block_beside_chain(block_hash) is None:
+            return False
+        _cache(self._grants, (peer, block_hash), granted + 1, GRANTS_MAX)
+        return True
+
+    def keep_for_relay(self, author: bytes, block: Block) -> bool:
+        """Make sure that `asked` can serve a block of `author`, which is about to be relayed; False if it cannot."""
+        if not block.transactions or self._is_stored(block.hash):
+            return True
+        return self._relayed_blocks.keep(self._out.now, author, block, self._is_stored)
+
+    def _is_stored(self, block_hash: bytes) -> bool:
+        return self._chain.header(block_hash) is not None or self._block_from_engine(block_hash) is not None
+
+    def _block_beside_chain(self, block_hash: bytes) -> Block | None:
+        return self._relayed_blocks.get(block_hash) or self._block_from_engine(block_hash)
 
     def _block_from_engine(self, block_hash: bytes) -> Block | None:
         """Return a block that the engine's messages carry but the chain never stores."""
@@ -407,7 +440,7 @@ class ConsensusRelay:
             self._port.enqueue(Received(self._out.now, peer, whole), straight=not public)
 
 
-def _cache(cache: OrderedDict[bytes, T], key: bytes, value: T, max_entries: int) -> None:
+def _cache(cache: OrderedDict[K, T], key: K, value: T, max_entries: int) -> None:
     """Store an entry, and evict the oldest if there are too many."""
     cache[key] = value
     if len(cache) > max_entries:

@@ -13,10 +13,9 @@ from raclette.primitives.units import SECOND
 # A message counts as new again after this time (ns), since its author repeats it for peers that lack it. The delays of
 # honest relay paths differ by less, so no message circulates for ever.
 REPEAT_AFTER = 4 * SECOND
-# The most messages that are remembered for that time: enough for ten blocks a second in the largest committee.
-WORDS_MAX = 65_536
-# The same limit for each peer, so that one that replays old messages cannot fill the table.
-WORDS_PER_PEER_MAX = WORDS_MAX // 4
+# The most messages of one source that are remembered for that time. The sources share no limit, which Byzantine ones
+# could use up. The table still holds no more than the messages that a node can verify in that time.
+WORDS_PER_SOURCE_MAX = 16_384
 
 
 class RelayStatus(Enum):
@@ -34,22 +33,26 @@ class RelayedHashes:
     """Hashes of recently relayed messages."""
 
     def __init__(self) -> None:
-        # hash -> time of first arrival and sender; oldest first.
-        self._known: OrderedDict[Hashable, tuple[int, bytes]] = OrderedDict()
-        # Peer -> number of entries in `_known` that it has sent.
-        self._count_by_peer: dict[bytes, int] = {}
+        # hash -> time of first arrival and source; oldest first.
+        self._known: OrderedDict[Hashable, tuple[int, Hashable]] = OrderedDict()
+        # Source -> number of its entries in `_known`.
+        self._count_by_source: dict[Hashable, int] = {}
 
-    def add(self, now: int, peer: bytes, word: Hashable) -> RelayStatus:
-        """Record and classify a message. If the table is full, it goes to our engine but is not relayed."""
+    def add(self, now: int, source: Hashable, word: Hashable) -> RelayStatus:
+        """Record and classify a message. Past its source's limit, it goes to our engine but is not relayed.
+
+        With Byzantine nodes, `source` must name both peer and author. Otherwise an honest peer that relays their
+        messages would use up the limit for its own.
+        """
         while self._known and next(iter(self._known.values()))[0] + REPEAT_AFTER <= now:
-            _, (_, sender) = self._known.popitem(last=False)
-            self._count_by_peer[sender] -= 1
-            if not self._count_by_peer[sender]:
-                del self._count_by_peer[sender]
+            _, (_, expired) = self._known.popitem(last=False)
+            self._count_by_source[expired] -= 1
+            if not self._count_by_source[expired]:
+                del self._count_by_source[expired]
         if word in self._known:
             return RelayStatus.ECHO
-        if len(self._known) >= WORDS_MAX or self._count_by_peer.get(peer, 0) >= WORDS_PER_PEER_MAX:
+        if self._count_by_source.get(source, 0) >= WORDS_PER_SOURCE_MAX:
             return RelayStatus.OURS
-        self._known[word] = (now, peer)
-        self._count_by_peer[peer] = self._count_by_peer.get(peer, 0) + 1
+        self._known[word] = (now, source)
+        self._count_by_source[source] = self._count_by_source.get(source, 0) + 1
         return RelayStatus.NEWS

@@ -3,7 +3,7 @@
 A request of a hundred bytes can cost megabytes. Each answer adds its size to the peer's *debt*, which drains at a fixed
 rate and survives a reconnect. While the debt exceeds the burst limit, the peer's requests are postponed, not refused: a
 syncing peer may ask faster than the rate, but has few requests in flight. Too many postponed requests are a *flood*,
-for which the node penalises the peer.
+for which the node penalises the peer. A rationed validator (`rations`) is charged more, and for its transactions too.
 
 CPU time is limited separately by the *host*, the process that runs the node (`live.peer_budget`). Times are in
 nanoseconds.
@@ -24,6 +24,9 @@ SERVED_BYTES_BURST = 128 * MEBIBYTE
 QUESTION_BYTES = 16 * KIBIBYTE
 # What the node adds to a charge for each block that it has looked up, found or not.
 LOOKUP_BYTES = 1 * KIBIBYTE
+# A rationed validator's charge for each transaction, besides its bytes. It allows about 500 a second, whose senders
+# take 4 % of a core to recover.
+TRANSACTION_BYTES = 2 * KIBIBYTE
 # Postponed requests are checked at most once per TICK, and at most ANSWERS_PER_TICK are answered then, over all peers.
 # This bounds their CPU time, which the host cannot charge to a peer because a timer starts the work.
 TICK, ANSWERS_PER_TICK = 10 * MILLISECOND, 4
@@ -69,6 +72,10 @@ class AnswerRateLimit:
         waiting.append(request)
         return True
 
+    def is_spent(self, now: int, peer: bytes) -> bool:
+        """Return whether a request of the peer would have to wait. Changes nothing, so any thread may call it."""
+        return peer in self._waiting or self._debt(now, peer) > SERVED_BYTES_BURST
+
     def due_in(self, now: int) -> int | None:
         """Return the time (ns) until a request that waits may be answered; None if none waits."""
         return min((self._delay_ns(now, peer) for peer in self._waiting), default=None)
@@ -89,18 +96,25 @@ class AnswerRateLimit:
 
     def _delay_ns(self, now: int, peer: bytes) -> int:
         """Bring the peer's debt up to date; return the time (ns) until it may have answers again."""
+        debt = self._debt(now, peer)
         # Reinserting puts the peer last, so the eviction below spares the entry that `charge` needs.
-        debt, since = self._debts.pop(peer, (0, now))
-        debt = max(0, debt - (now - since) * SERVED_BYTES_PER_SECOND // SECOND)
+        self._debts.pop(peer, None)
         self._debts[peer] = debt, now
         if len(self._debts) > PEERS_MAX:
             del self._debts[next(iter(self._debts))]
         return max(0, debt - SERVED_BYTES_BURST) * SECOND // SERVED_BYTES_PER_SECOND
 
-    def charge(self, peer: bytes, size: int) -> None:
-        """Count an answer of `size` bytes. `admit`, `postpones` or `take_due` must have updated the peer's debt."""
+    def _debt(self, now: int, peer: bytes) -> int:
+        debt, since = self._debts.get(peer, (0, now))
+        return max(0, debt - (now - since) * SERVED_BYTES_PER_SECOND // SECOND)
+
+    def charge(self, peer: bytes, size: int, factor: int = 1) -> None:
+        """Count `factor` times an answer of `size` bytes.
+
+        `admit`, `postpones` or `take_due` must have updated the peer's debt.
+        """
         debt, since = self._debts[peer]
-        self._debts[peer] = debt + max(size, QUESTION_BYTES), since
+        self._debts[peer] = debt + max(size, QUESTION_BYTES) * factor, since
 
 
 def _count_items(request: tuple[Any, ...]) -> int:

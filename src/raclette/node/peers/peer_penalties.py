@@ -5,20 +5,24 @@ A peer's *score* is minus its points, and at the limit it is *banned*: disconnec
 An *accusation* is a fault that the consensus engine reports, perhaps with *evidence*. The fault is *proven* only if
 that evidence holds two conflicting statements that the peer has signed.
 
-To avoid isolating itself, a node bans no more validators than the protocol tolerates, and does not drop its last link
-for a fault that an honest peer can cause (SUSPICIONS). Neither rule protects a peer whose fault is proven, or is worth
-a ban by itself, like a bad signature. If the chain has moved to rules that need a later release, the node cannot tell
-the new messages from faults, so it counts only proven faults.
+A fault that an honest peer can cause (SUSPICIONS) never counts towards a validator's ban, but towards its ration
+(`rations`). Nor does it cost a node its last link. For other faults, a node bans no more validators than the protocol
+tolerates. No rule protects a peer whose fault is proven, or is worth a ban by itself, like a bad signature. If the
+chain has moved to rules that need a later release, the node cannot tell the new messages from faults, so it counts only
+proven faults.
 """
 
+from collections import Counter
 from collections.abc import Callable
 
 from raclette.engine.contract import Engine, VerifiesEvidence
 from raclette.node.outbound import Outbound
 from raclette.node.peers.links import Links
+from raclette.node.peers.rations import Rations
 from raclette.node.peers.scores import SUSPICIONS, Scores, points_for
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import sha256
+from raclette.primitives.units import SECOND
 from raclette.store.contract import Batch, Store, Table
 
 # Largest evidence stored: two signed statements about one block are a few hundred bytes.
@@ -34,24 +38,39 @@ class PeerPenalties:
     `Scores` only queues its writes, so `_store_scores` must follow a change for it to survive a restart.
     """
 
-    def __init__(self, store: Store, links: Links, out: Outbound, validators: Callable[[], tuple[bytes, ...]]) -> None:
-        """Load scores and evidence; `validators()` returns the current validators. Raises StoreDamaged."""
+    def __init__(
+        self,
+        store: Store,
+        links: Links,
+        out: Outbound,
+        validators: Callable[[], tuple[bytes, ...]],
+        newcomers: Callable[[], tuple[bytes, ...]] = tuple,
+    ) -> None:
+        """Load scores and evidence. Raises StoreDamaged.
+
+        `validators()` returns the current validators, and `newcomers()` the nodes that are about to become ones.
+        """
         self._store = store
         self._links = links
         self._out = out
         self._validators = validators
+        self._newcomers = newcomers
         self._scores = Scores(store)
+        self.rations = Rations()
         # Returns whether this release can follow the chain's current rules. The node sets it where rules can change.
         self.knows_rules: Callable[[], bool] = lambda: True
         self._evidence = {key for key, _ in store.scan(Table.EVIDENCE)}  # kept equal to the table's keys
 
     def score(self, peer: bytes) -> int:
-        """Return the peer's score, 0 or less. A ban resets it to 0, so only `banned_for` tells who is banned."""
-        return self._scores.score(self._out.now, peer)
+        """Return the peer's score, 0 or less; for a validator, that of its suspicions if that is lower.
+
+        A ban resets it to 0, so only `banned_for` tells who is banned.
+        """
+        return min(self._scores.score(self._out.now, peer), self.rations.score(self._out.now, peer))
 
     def counts(self) -> dict[str, int]:
         """Return the number of faults by reason since the start."""
-        return self._scores.counts()
+        return dict(sorted((Counter(self._scores.counts()) + self.rations.counts).items()))
 
     def banned_for(self, peer: bytes) -> int:
         """Return the remaining nanoseconds of the peer's ban; 0 if it is not banned."""
@@ -63,6 +82,9 @@ class PeerPenalties:
     def fault(self, peer: bytes, reason: str, detail: str = "", *, proven: bool = False) -> None:
         """Count a fault; disconnect the peer if its score reaches the limit or the fault is `proven` by evidence."""
         if not proven and not self.knows_rules():
+            return
+        if not proven and self._is_suspicion_of_validator(peer, reason):
+            self._suspect(peer, reason, detail)
             return
         # Some reasons, such as a timeout, cost no points and are only counted.
         has_cost = proven or points_for(reason) > 0
@@ -77,9 +99,21 @@ class PeerPenalties:
         if verdict.ban and peer in self._links:
             self._out.drop(peer, reason, verdict.ban)
 
+    def _is_suspicion_of_validator(self, peer: bytes, reason: str) -> bool:
+        return reason in SUSPICIONS and (peer in self._validators() or peer in self._newcomers())
+
+    def _suspect(self, peer: bytes, reason: str, detail: str) -> None:
+        """Count a suspicion against a validator. None is logged during a ration, so a flood fills no log."""
+        if length := self.rations.suspect(self._out.now, peer, reason):
+            seconds = length // SECOND
+            self._out.note("validator-rationed", peer=peer.hex(), reason=reason, detail=detail, seconds=seconds)
+        elif peer not in self.rations:
+            self._out.note("fault", peer=peer.hex(), reason=reason, detail=detail, score=self.score(peer))
+
     def take_back(self, peer: bytes, reason: str, count: int) -> None:
         """Refund the points of `count` faults of this reason, for which the peer was wrongly blamed. A ban stays."""
-        self._scores.take_back(peer, count * points_for(reason))
+        accounts = self.rations if self._is_suspicion_of_validator(peer, reason) else self._scores
+        accounts.take_back(peer, count * points_for(reason))
         self._store_scores()
 
     def pardon(self, peer: bytes) -> None:

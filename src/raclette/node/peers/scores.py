@@ -61,6 +61,8 @@ PENALTIES: Mapping[str, int] = MappingProxyType(
         # The message's type is unknown here, and may be of a newer release. For consensus messages see `points_for`.
         "frame-empty": 0,
         "bad-tag": 0,
+        # The frame was dropped, because its sender has used up its ration (`rations`).
+        "over-ration": 0,
         # A decoder of ours failed.
         "gate-bug": 0,
         # Our consensus engine raised an error on this peer's message. Another peer's earlier message may be the cause,
@@ -72,7 +74,7 @@ DEFAULT_POINTS = 25
 # A fault of this many points counts as proof, and bans even a `needed` peer. Keep it at least `-ScoreLimits.ban_at`.
 PROOF_POINTS = 100
 # The "suspicious" group of PENALTIES; keep the two in step. If such a fault starts a ban, that lasts only `ban_first`
-# and does not lengthen later ones.
+# and does not lengthen later ones. A validator is rationed instead (`rations`).
 SUSPICIONS = frozenset({"flood", "unasked-answer", "worthless-transactions"})
 
 KEY_PREFIX = b"conduct/"  # followed by the peer's id; the value is a `_Record`
@@ -150,12 +152,14 @@ class _Record:
 class Scores:
     """Scores of all peers, linked or not. The caller must regularly write `take_batch()` to the store."""
 
-    def __init__(self, reader: Reader, limits: ScoreLimits | None = None) -> None:
-        """Load the stored scores. Raises StoreDamaged."""
+    def __init__(self, reader: Reader | None, limits: ScoreLimits | None = None) -> None:
+        """Load the stored scores, or start without any. Raises StoreDamaged."""
         self.limits = limits or ScoreLimits()
         self._records: OrderedDict[bytes, _Record] = OrderedDict()  # by peer, the longest without a fault first
         self._counts: dict[str, int] = {}  # reason -> number of faults
         self._batch = Batch()
+        if reader is None:
+            return
         loaded = self._load(reader, KEY_PREFIX)
         # Migrate the rows of older releases.
         for entry in self._load(reader, FORMER_PREFIX):

@@ -1,0 +1,61 @@
+"""Rationing of validators: what a node does instead of banning one on suspicion.
+
+An honest validator can be made to look suspicious, for example by a Byzantine one that gives it reasons to send
+requests. A ban would then remove a vote that the quorum needs. So a validator's suspicions (`scores.SUSPICIONS`) are
+counted apart from its other faults, by the same arithmetic. Where another peer would be banned, the validator is
+*rationed* for as long: its requests, announcements and transactions cost it a multiple of the usual charge in
+`answer_rate_limit`, and its consensus messages are read as before. A restart ends all rations. Times are in ns.
+"""
+
+from collections import Counter
+
+from raclette.node.peers.scores import Scores
+
+# All rationed validators together get this fraction of one other peer's budget, in equal parts. So a holder of many
+# validator ids gains nothing from them, and cannot take an honest validator's part.
+BUDGET_DIVISOR = 8
+
+
+class Rations:
+    """The suspicions against validators, and the rations that they have started."""
+
+    def __init__(self) -> None:
+        self._scores = Scores(reader=None)
+        self._ends: dict[bytes, int] = {}  # validator -> the end of its ration, until `expire` removes it
+        self.counts: Counter[str] = Counter()  # suspicions by reason
+
+    def __contains__(self, peer: bytes) -> bool:
+        """Return whether the peer is rationed. May be called from any thread."""
+        return peer in self._ends
+
+    def suspect(self, now: int, peer: bytes, reason: str) -> int:
+        """Count a suspicion; return the length of the ration that it starts, or 0.
+
+        One during a ration costs no points, or the ration's own effects could renew it for ever.
+        """
+        self.counts[reason] += 1
+        if peer in self._ends:
+            return 0
+        length = self._scores.penalise(now, peer, reason).ban
+        self._scores.take_batch()  # nothing is stored
+        if length:
+            self._ends[peer] = now + length
+        return length
+
+    def score(self, now: int, peer: bytes) -> int:
+        """Return the score of the peer's suspicions since its last ration began, 0 or less."""
+        return self._scores.score(now, peer)
+
+    def take_back(self, peer: bytes, points: int) -> None:
+        """Refund the points of suspicions that have turned out to be wrong. A ration stays."""
+        self._scores.take_back(peer, points)
+
+    def expire(self, now: int) -> None:
+        """End the rations whose time is over."""
+        # All have one length, so the first ends first.
+        while self._ends and next(iter(self._ends.values())) <= now:
+            del self._ends[next(iter(self._ends))]
+
+    def cost_factor(self, peer: bytes) -> int:
+        """Return the factor on the peer's charges: 1 unless it is rationed."""
+        return BUDGET_DIVISOR * len(self._ends) if peer in self._ends else 1
