@@ -114,6 +114,6 @@ def test_more_sybil_identities_than_honest_nodes_do_not_delay_payments() -> None
     assert max(executed - submitted for submitted, executed in spans) < 20 * MILLISECOND
 
 
-def test_no_seed_draws_border_adversaries() -> None:
-    placed_by_uses = {"censor", "lawless", "false-history"}
-    assert {name for name, kind in LIARS.items() if not kind.drawn} == {*KINDS, "adversary", "policy", *placed_by_uses}
+def test_tactic_nodes_draws_no_border_adversaries() -> None:
+    placed_by_other_tactics = {"censor", "lawless", "false-history", "adversary", "covert"}
+    assert {name for name, kind in LIARS.items() if not kind.drawn} == {*KINDS, "policy", *placed_by_other_tactics}

@@ -49,8 +49,9 @@ SHARES: Mapping[str, Share] = {
     "node-terms": Share(7_000, built_in=1, custom=1, ledger=1),
     "catching-up": Share(16_000, built_in=2, custom=2, ledger=4),
     "long-chain": Share(8_000, built_in=1, ledger=1),
-    # These have no turns of their own: see `yields_to_bursts` and `yields_to_probes`.
+    # These have no turns of their own: see the functions `yields_to_*`.
     "bursts": Share(12_000, built_in=0),
+    "node-liars": Share(15_000, built_in=0),
     "probes": Share(6_000, built_in=0),
 }
 # The total work of one cycle, in events.
@@ -81,6 +82,11 @@ TURNS, CUSTOM_TURNS, LEDGER_TURNS = _build_cycle("built_in"), _build_cycle("cust
 def yields_to_bursts(tactic: str, seed: int) -> bool:
     """Return whether `tactic` gives this seed to `bursts`, where that tactic applies: about one seed in each cycle."""
     return tactic == "engines" and seed % 64 == 63
+
+
+def yields_to_node_liars(tactic: str, seed: int, *, is_custom: bool) -> bool:
+    """Return whether `tactic` gives this seed to `node-liars`: about 6 % of all work, or 4 % for a custom protocol."""
+    return tactic == "engines" and seed % 32 in ((30,) if is_custom else (14, 30))
 
 
 def yields_to_probes(tactic: str, seed: int) -> bool:

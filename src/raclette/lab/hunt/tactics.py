@@ -39,6 +39,7 @@ from raclette.lab.hunt.healthy.schedule import can_pay_on
 from raclette.lab.hunt.ledger_seeds import SEEDS_PER_LEDGER, ledger_of_seed
 from raclette.lab.hunt.long_chain import LongSchedule, draw_long_chain, has_long_chain, play_long_chain
 from raclette.lab.hunt.nodes.changes import draw_changes
+from raclette.lab.hunt.nodes.strong_liars import draw_strong_liars
 from raclette.lab.hunt.operations.draw import draw_operations
 from raclette.lab.hunt.operations.one_node import draw_one_node
 from raclette.lab.hunt.operations.payments import draw_payments
@@ -50,7 +51,14 @@ from raclette.lab.hunt.probes.schedule import ProbeSchedule
 from raclette.lab.hunt.reorganisations.run_schedule import draw_undo
 from raclette.lab.hunt.reorganisations.run_schedule import play as play_undo
 from raclette.lab.hunt.reorganisations.schedule import UndoSchedule
-from raclette.lab.hunt.shares import CUSTOM_TURNS, LEDGER_TURNS, SHARES, yields_to_bursts, yields_to_probes
+from raclette.lab.hunt.shares import (
+    CUSTOM_TURNS,
+    LEDGER_TURNS,
+    SHARES,
+    yields_to_bursts,
+    yields_to_node_liars,
+    yields_to_probes,
+)
 from raclette.lab.hunt.shares import TURNS as TURNS
 from raclette.lab.hunt.tactic import Schedule, Sink, Tactic
 from raclette.lab.hunt.term_rules.schedule import RuleSchedule, draw_rules, play_rules
@@ -136,6 +144,8 @@ def _is_built_in_with_terms(protocol: str) -> bool:
 _ALL = (
     # Whole nodes in the simulator: everything is real but time, wires and keys.
     Tactic("nodes", nodes.draw_config, nodes.play, nodes.NodeSchedule.from_json),
+    # Whole nodes with the strongest Byzantine nodes, mostly for more rounds than an engine keeps messages for.
+    Tactic("node-liars", draw_strong_liars, nodes.play, nodes.NodeSchedule.from_json),
     # Whole nodes, one of which rejoins repeatedly and gets a faulty sync response each time.
     Tactic("catching-up", catching_up.draw_late, catching_up.play, catching_up.LateSchedule.from_json),
     # Sync alone, with scripted peers.
@@ -210,17 +220,21 @@ def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = (), without: Seq
         is_turn_of_bursts = offset % len(LEDGER_TURNS) == 63
         if is_turn_of_bursts and protocol in PROTOCOLS and can_pay_on(ledger):
             return TACTICS["bursts"]
+        if offset % len(LEDGER_TURNS) == 62:  # likewise
+            return TACTICS["node-liars"]
         applicable = [name for name in SHARES if TACTICS[name].applies(protocol) and _supports_ledger(name, ledger)]
         ledger_turns = [name for name in LEDGER_TURNS if name in applicable]
         return TACTICS[ledger_turns[offset % len(ledger_turns)]]
-    # An ordinary seed indexes a cycle of tactics' names. `probes` and `bursts` are in no cycle, so other tactics give
-    # up (*yield*) some turns to them. `engines` applies to every protocol, and takes the turns of those that do not.
+    # An ordinary seed indexes a cycle of tactics' names. Some tactics are in no cycle, so others give up (*yield*)
+    # some turns to them. `engines` applies to every protocol, and takes the turns of those that do not.
     turns = CUSTOM_TURNS if is_custom else TURNS
     tactic = TACTICS[turns[seed % len(turns)]]
     if yields_to_probes(tactic.name, seed) and has_probes(protocol) and lemmas_in(protocol, without):
         return TACTICS[PROBES]
     if yields_to_bursts(tactic.name, seed) and protocol in PROTOCOLS:
         return TACTICS["bursts"]
+    if yields_to_node_liars(tactic.name, seed, is_custom=is_custom):
+        return TACTICS["node-liars"]
     return tactic if tactic.applies(protocol) else TACTICS["engines"]
 
 

@@ -89,5 +89,5 @@ KIND = LiarKind(
     "sends the hunt's false messages for this protocol to half of the nodes",
     NamedLies,
     parameters={"lie_percent": Parameter(20, 1, 100, "percentage of messages that it replaces or answers")},
-    drawn=False,  # the hunt never picks it at random
+    drawn=False,  # only the tactic `node-liars` picks it
 )

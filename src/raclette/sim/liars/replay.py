@@ -58,5 +58,5 @@ KIND = LiarKind(
         **burst_parameters(every_ms=100, burst=10),
         "kept": Parameter(2_000, 1, 100_000, "messages remembered"),
     },
-    drawn=False,  # the hunt never picks it at random
+    drawn=False,  # only the tactic `node-liars` picks it
 )

@@ -16,7 +16,7 @@ The order of draws determines each seed's run. In a tuple of choices, a repeated
 virtual nanoseconds. REP-n are rules of spec/repetition.md.
 """
 
-from collections.abc import Container, Mapping
+from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -97,12 +97,23 @@ def draw_config(protocol: str, seed: int) -> NodeSchedule:
     return NodeSchedule(config, draw_errors(config))  # the errors are exceptions injected into engines
 
 
-def draw_network(protocol: str, seed: int, *, small: bool = False) -> SimConfig:
-    """Draw nodes, liars, clients and short faults. A `small` run has few of each, so that more can be added to it."""
+def draw_network(
+    protocol: str,
+    seed: int,
+    *,
+    small: bool = False,
+    required_features: Sequence[str] = (),
+    liars_among: Callable[[int], dict[int, LiarSpec]] | None = None,
+) -> SimConfig:
+    """Draw nodes, liars, clients and short faults. A `small` run has few of each, so that more can be added to it.
+
+    The run has the `required_features` of `_FEATURES` besides those that it draws. `liars_among` replaces the draw of
+    the liars: it gets the number of nodes, and returns the liars by node.
+    """
     # The `entry` declares the protocol's traits. The `adapter` draws its parameters and fits a run to its limits.
     entry, adapter = find_protocol(protocol), find_adapter(protocol)
     random = Random(seed, _STREAM)
-    features = [feature for feature in _FEATURES if random.chance(1, 2)]
+    features = [feature for feature in _FEATURES if random.chance(1, 2) or feature in required_features]
     rotates = adapter.rotates
     mines = entry.seals and not rotates  # miners, and no elected committee, order the transactions
     sizes_without_stake = (3, 4, 5, 6, 8) if mines else (4, 4, 4, 4, 5, 7)
@@ -113,6 +124,8 @@ def draw_network(protocol: str, seed: int, *, small: bool = False) -> SimConfig:
     liars = _draw_liars(random, protocol, nodes)
     if small and random.chance(1, 2):
         liars = {}
+    if liars_among is not None:
+        liars = liars_among(nodes)
     # Erasing a disk loses the blocks that only this node had. Together with other faults, that could lose a payment.
     may_wipe = mines and not entry.enrolls and not liars and not small
     longest_fault_ns = ROTATING_FAULT_NS if rotates else 0  # 0: up to the period's end
@@ -282,26 +295,31 @@ def fitting_liars(protocol: str) -> list[LiarKind]:
     return [kind for kind in kinds if kind.fits(protocol)]
 
 
+def tolerated_liars(protocol: str, nodes: int) -> int:
+    """Return how many of `nodes` equal voters may be Byzantine."""
+    if not (find_protocol(protocol).enrolls or _is_custom(protocol)):
+        return (nodes - 1) // 3
+    # The one-third bound does not hold for stake-weighted or custom protocols, which declare their own.
+    return max(
+        (count for count in range(nodes) if not too_many(protocol, range(count), nodes, power=(), lenient=True)),
+        default=0,
+    )
+
+
 def _draw_liars(random: Random, protocol: str, nodes: int) -> dict[int, LiarSpec]:
     """Draw liars by node: none in a third of the runs, and at most two kinds so that each has an effect."""
     kinds = random.sample(fitting_liars(protocol), 2)
-    tolerated_liars = (nodes - 1) // 3
-    if find_protocol(protocol).enrolls or _is_custom(protocol):
-        # The one-third bound does not hold for stake-weighted or custom protocols, which declare their own.
-        tolerated_liars = max(
-            (count for count in range(nodes) if not too_many(protocol, range(count), nodes, power=(), lenient=True)),
-            default=0,
-        )
-    if not tolerated_liars or random.chance(1, 3):
+    most = tolerated_liars(protocol, nodes)
+    if not most or random.chance(1, 3):
         return {}
-    chosen = random.sample(range(nodes), random.between(1, tolerated_liars))
+    chosen = random.sample(range(nodes), random.between(1, most))
     if 0 not in chosen and random.chance(1, 3):
         chosen[0] = 0  # where leaders change only when one fails, the first leads longest
     honest = [node for node in range(nodes) if node not in chosen]
-    return {node: _draw_liar_spec(random, random.choice(kinds), honest) for node in sorted(chosen)}
+    return {node: draw_liar_spec(random, random.choice(kinds), honest) for node in sorted(chosen)}
 
 
-def _draw_liar_spec(random: Random, kind: LiarKind, honest: list[int]) -> LiarSpec:
+def draw_liar_spec(random: Random, kind: LiarKind, honest: list[int]) -> LiarSpec:
     """Draw a behaviour's parameters: mostly defaults, otherwise 1/4 to 4 times the default. Victims are honest."""
     overrides: dict[str, Any] = {}
     for name, parameter in kind.parameters.items():
