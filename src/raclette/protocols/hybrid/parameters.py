@@ -261,7 +261,14 @@ class Parameters(ProtocolParameters):
                 "fruit_lots equal: a miner whose fruits point to the easiest recent block gets about 12 % more "
                 'seats for the same work, and about 50 % more after a pause in mining; the value "work" is safe'
             )
-        yield from cautions_of_difficulty(self.difficulty_rule)
+        if self.difficulty_rule == "asert":
+            yield (
+                "difficulty_rule asert: after a pause in mining, blocks come 4 times too fast, and 64 times from a "
+                "miner that ignores this limit, which gets more seats; forks deeper than stable_depth can then halt or "
+                "fork the chain for good; difficulty_rule ema prevents this"
+            )
+        else:
+            yield from cautions_of_difficulty(self.difficulty_rule)
 
     def _cautions_of_sizes(self) -> Iterator[str]:
         """Warn if `committee_size`, `stable_depth` or `patience` alone lets an attack succeed too often."""

@@ -38,6 +38,7 @@ from raclette.protocols.hybrid.snail_chain import SnailChain, check_shape, snail
 from raclette.protocols.hybrid.snail_freshness import GrowthCheck
 from raclette.protocols.hybrid.snail_requests import SyncRequests
 from raclette.protocols.nakamoto.mining import REFRESH
+from raclette.protocols.nakamoto.seal import target_of
 from raclette.protocols.records import Archive, damaged
 
 # HYB-5: database key prefix of the snail blocks, of all branches, that `archive_old` has not moved to the archive.
@@ -52,6 +53,8 @@ SIDE_MAX = 64
 # A *candidate* is a block whose nonce we search. This many bodies are remembered, since the search may report a nonce
 # for a candidate that has just been replaced.
 CANDIDATES_MAX = 4
+# HYB-62: how many times faster than at `initial_difficulty` honest miners make up for a pause under `asert`.
+CATCH_UP_SPEED_MAX = 4
 
 
 class Snail:
@@ -134,11 +137,19 @@ class Snail:
                 self.request_blocks(peer, block_hash)
             case Seal(header, target):
                 # Start the nonce search. With fruits it uses their easier target.
-                core.emit(Seal(header, self.fruit_rules.target(target)))
+                core.emit(Seal(header, self.fruit_rules.target(self._paced_target(header, target))))
             case Accuse(peer, reason, evidence):
                 core.accuse(peer, f"snail-{reason}", evidence)
             case _:
                 core.emit(effect)
+
+    def _paced_target(self, header: Header, target: int) -> int:
+        """Return the target that this node mines for, which may be harder than the one that validity needs (HYB-62)."""
+        parameters = self._core.parameters
+        is_soon = header.timestamp - self.chain.head.timestamp <= parameters.block_interval_s
+        if parameters.difficulty_rule != "asert" or not is_soon:
+            return target
+        return min(target, target_of(max(1, parameters.initial_difficulty // CATCH_UP_SPEED_MAX)))
 
     def start(self, records: list[Block]) -> None:
         """Replay the stored blocks that are not archived, lowest first, and begin to mine."""
