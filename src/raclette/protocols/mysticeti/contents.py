@@ -5,8 +5,10 @@ to one replica at a time. `core` is the replica's engine: `core.unreferenced` ha
 and `core.pending_vertices` those with transactions that are not ordered yet. MYS-n are rules of spec/mysticeti.md.
 """
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from raclette.chain.block import Block
 from raclette.primitives.hashing import sha256
 from raclette.protocols.mysticeti.messages import PARENTS_MAX, Ref
 
@@ -34,15 +36,25 @@ def parents(core: "MysticetiEngine", previous_round: int) -> tuple[Ref, ...]:
 def transactions(core: "MysticetiEngine", round: int) -> tuple[bytes, ...]:
     """Return the waiting transactions of the accounts assigned to this replica in `round` (MYS-12)."""
     size, turn = core.committee.size, round // ROUNDS_PER_TURN
-    bodies = (vertex.block for vertex in core.pending_vertices.values())
-    in_graph = frozenset(tx_hash for body in bodies if body is not None for tx_hash in body.transaction_hashes)
+    bodies = (*(vertex.block for vertex in core.pending_vertices.values()), *_just_finalised(core))
+    proposed = frozenset(tx_hash for body in bodies if body is not None for tx_hash in body.transaction_hashes)
 
     def is_ours(account: bytes) -> bool:
         # `core.me` is this replica's number, from 0 to `size` - 1.
         return (int.from_bytes(sha256(account)[:8], "big") + turn) % size == core.me
 
-    # The mempool's transactions, except those in the graph and those whose sender is assigned to another replica.
-    return core.chain.waiting(in_graph, is_ours)
+    # The mempool's transactions, except those proposed already and those whose sender is assigned to another replica.
+    return core.chain.waiting(proposed, is_ours)
+
+
+def _just_finalised(core: "MysticetiEngine") -> Iterator[Block]:
+    """Yield the blocks that became final in this event. Their transactions leave the mempool only after it."""
+    block_hash = core.final.hash
+    for _ in range(core.final.number - core.chain.finalized.number):
+        if (block := core.chain.block(block_hash)) is None:
+            return
+        yield block
+        block_hash = block.parent_hash
 
 
 def is_due(core: "MysticetiEngine") -> bool:
