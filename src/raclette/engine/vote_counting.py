@@ -7,7 +7,7 @@ checks each as usual and can put them into certificates.
 An engine opts in with `ballot(message)`, which may depend only on the message and genesis. A counting host guarantees:
 
 - only an author's first statement at a place is counted; others are delivered at once after it, to show equivocation;
-- a node's own votes count from the moment it sends them;
+- a node's own votes count from the moment it sends them, also to itself;
 - when the count of equal statements reaches a number in `acts_at`, all held votes are delivered at once;
 - held votes are delivered before the next `TimerFired`, so a timeout does not overlook them;
 - only votes that can no longer change anything are dropped (`useless_from`, `spent_from`).
@@ -33,7 +33,8 @@ class VoteInfo(NamedTuple):
     statement: bytes
     # The voter's node id. The message must carry that node's signature.
     author: bytes
-    # The ascending counts of distinct authors, this node included, at which the engine may act.
+    # The ascending counts of distinct authors, this node included, at which the engine may act. If no count up to the
+    # last is left out, the host delivers each vote singly.
     acts_at: tuple[int, ...]
     # Two block numbers, the same for all votes of a place. The votes are irrelevant once block `useless_from` is final,
     # or once block `spent_from` is final and the last count of `acts_at` was reached.

@@ -9,7 +9,8 @@ An optional CPU model, `processor`, takes over the queueing, and calls back `ope
 
 Effects out: the effects of one event are an *emission*, and all run strictly in order. In (Flush, Transmit), the
 message and all later emissions wait until the modelled fsync ends; flushes requested meanwhile share the next fsync.
-A crash drops all held effects, which tests persist-before-send.
+A crash drops all held effects, which tests persist-before-send. As on a live host, timers are set and cancelled at
+once. A timer that has fired but still waits in the inbox is withdrawn by either.
 
 There are three clocks, all in ns:
 
@@ -58,6 +59,7 @@ if TYPE_CHECKING:
 _STREAM_SEALING = 1 << 32  # plus a node's index: the random stream of its times for mining (*sealing*) a block
 MILLION = 1_000_000
 NO_PEERS: frozenset[bytes] = frozenset()
+_TIMER_EFFECTS = (SetTimer, CancelTimer)
 _NOTICES = (NewHead, NewFinal, Accepted, Noted)
 # Aliases for speed: looking a member up in its enumeration costs as much as a call.
 _SYNCED, _TIMER = Kind.SYNCED, Kind.TIMER
@@ -81,6 +83,7 @@ class Host:
 
     __slots__ = (
         "_counter",
+        "_fired",
         "_fsync_ticket",
         "_held_emissions",
         "_inbox",
@@ -171,9 +174,11 @@ class Host:
         self.still_until = self._paused_until = 0
         # By name: (ticket of the kernel's event, virtual time at which it is due).
         self._timers: dict[str, tuple[Ticket, int]] = {}
+        # The timers that have fired and wait to be handled, unless they were set again or cancelled since.
+        self._fired: set[str] = set()
         self._inbox: deque[QueuedEvent] = deque()
-        # Emissions that wait for an fsync, as (number, time of emission, remaining effects).
-        self._held_emissions: deque[tuple[int, int, tuple[HostEffect, ...]]] = deque()
+        # Emissions that wait for an fsync, as (number, remaining effects).
+        self._held_emissions: deque[tuple[int, tuple[HostEffect, ...]]] = deque()
         # The numbers of the latest emission, and of the latest that a finished fsync covers.
         self._last_emission = 0
         self._synced_through = 0
@@ -254,6 +259,9 @@ class Host:
             for listener in world.listeners:
                 listener.heard(world, self, peer, parcel)
         elif event_class is Fired:
+            if fields[0] not in self._fired:
+                return ()
+            self._fired.remove(fields[0])
             # A timeout also tells the node whose frames are still queued or in transfer: their answers may yet come.
             busy_indexes = world.network.busy_peers(self.index)
             busy = frozenset(world.hosts[peer].node_id for peer in busy_indexes) if busy_indexes else NO_PEERS
@@ -375,12 +383,18 @@ class Host:
         """Carry out effects in order, after those that an unfinished flush holds back."""
         self._last_emission += 1
         if self._held_emissions or self._fsync_ticket is not None:
-            self._held_emissions.append((self._last_emission, self._world.kernel.now, effects))
+            self._held_emissions.append((self._last_emission, self._apply_timers(effects)))
         else:
-            self._run_effects(self._last_emission, self._world.kernel.now, effects)
+            self._run_effects(self._last_emission, effects)
 
-    def _run_effects(self, number: int, emitted_at: int, effects: tuple[HostEffect, ...]) -> None:
-        """Carry out the effects of emission `number`, up to a flush that must wait. Timers count from `emitted_at`."""
+    def _apply_timers(self, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+        """Set and cancel the timers among effects that must wait for a flush; return the other effects."""
+        timers = tuple(effect for effect in effects if type(effect) in _TIMER_EFFECTS)
+        self._run_effects(self._last_emission, timers)
+        return tuple(effect for effect in effects if type(effect) not in _TIMER_EFFECTS) if timers else effects
+
+    def _run_effects(self, number: int, effects: tuple[HostEffect, ...]) -> None:
+        """Carry out the effects of emission `number`, up to a flush that must wait."""
         world = self._world
         for i, effect in enumerate(effects):
             kind = type(effect)
@@ -389,10 +403,10 @@ class Host:
             elif kind is Flush:
                 # The node writes to its store before it emits, so an fsync begun after this emission has covered it.
                 if number > self._synced_through and self._begin_fsync():
-                    self._held_emissions.appendleft((number, emitted_at, effects[i + 1 :]))
+                    self._held_emissions.appendleft((number, self._apply_timers(effects[i + 1 :])))
                     return
             elif kind is SetTimer:
-                self._set_timer(effect.name, emitted_at + self._true_delay(effect))  # type: ignore[union-attr, arg-type]
+                self._set_timer(effect.name, world.kernel.now + self._true_delay(effect))  # type: ignore[union-attr, arg-type]
             elif kind is CancelTimer:
                 self._cancel_timer(effect.name)  # type: ignore[union-attr]
             elif isinstance(effect, _NOTICES):
@@ -453,6 +467,7 @@ class Host:
         self._timers[name] = self._schedule(time, _TIMER, _hash_timer_name(name), self._fire, name), time
 
     def _cancel_timer(self, name: str) -> None:
+        self._fired.discard(name)
         timer = self._timers.pop(name, None)
         if timer is not None:
             ticket, _ = timer
@@ -461,6 +476,7 @@ class Host:
     def _fire(self, name: str) -> None:
         del self._timers[name]
         self._world.pace.fired(self._world.kernel.now, self.index, name)  # raises if a timer fires absurdly often
+        self._fired.add(name)
         self.happen((Fired, (name,)))
 
     # Proof of work

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 import pytest
-from worlds import StoryWorld, lone_engine
+from worlds import StoryWorld
 
 from raclette.engine.contract import EngineSetup
 from raclette.engine.effects import Accuse, Broadcast, Persist
@@ -15,8 +15,6 @@ from raclette.node.peers.peer_penalties import convicts
 from raclette.primitives.errors import DecodeError, InvariantBroken, Misuse
 from raclette.primitives.signing import IdealSignatures
 from raclette.primitives.units import SECOND
-from raclette.protocols.hotstuff import messages as hotstuff_messages
-from raclette.protocols.hotstuff.messages import Timeout
 from raclette.protocols.kit import Hash, Note, Quorum, Word, message
 from raclette.protocols.kit.codec import Codec
 from raclette.protocols.kit.example import Confirm, Endings, Example, GiveUp, Proposal, Vote
@@ -218,14 +216,9 @@ def test_timeout_of_the_example_grows_with_the_delay(hop_ms, patience_ms) -> Non
         assert world.run_until(lambda: world.included_everywhere(world.submitted), ms=50 * hop_ms)
 
 
-def test_kit_is_woken_by_the_first_honest_replica_that_gives_up() -> None:
-    """The example and HotStuff act on f+1 such words, so a host that counts them must not wait for a quorum."""
-    engine = replica()
-    assert engine.ballot(signed(GiveUp(1), 1)).acts_at == (2, 3)
-    hotstuff = lone_engine("hotstuff")
-    signer = IdealSignatures(b"x").signer(hotstuff.committee.ids[0])
-    assert hotstuff.ballot(hotstuff.codec.sign(Timeout(1), signer)).acts_at == (3, 5)
-    assert hotstuff.ballot(hotstuff.codec.sign(hotstuff_messages.Vote(1, BLOCK, 0), signer)).acts_at == (5,)
+def test_kit_lets_no_host_hold_a_vote_back() -> None:
+    """A protocol may act at any count, such as f+1 or all."""
+    assert replica().ballot(signed(GiveUp(1), 1)).acts_at == (1, 2, 3, 4)
 
 
 @pytest.mark.slow

@@ -24,6 +24,7 @@ quorums, reports equivocation with evidence, announces final blocks and retransm
 
 from abc import abstractmethod
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
+from functools import cache
 from typing import Any, NamedTuple
 
 from pydantic import Field
@@ -65,7 +66,7 @@ from raclette.protocols.timeouts import Patience
 # - Timers. `advance` declares those it needs by calling `over`; `_set_timers` then starts and cancels them to match.
 # - Adaptive timeouts (`Patience`). A leader's *turn* is its time to get a block through, and a round that times out is
 #   *lost*. Losses lengthen the timeouts (`_on_lost`, `_learn`), and quick turns shorten them (`_moved`).
-# - Retransmission. Without progress, `_repeat` resends our last words and our `Standing`.
+# - Retransmission. Without progress (`_Progress`), `_repeat` resends our last words and our `Standing`.
 
 # Name of the kit's own retransmission timer. Each of its firings is a *tick*.
 REPEAT = "say again"
@@ -77,6 +78,11 @@ PAUSE_MS_MAX = 2_000
 TIMEOUT_CAP_MS = 30_000
 
 
+@cache
+def _counts_up_to(last: int) -> tuple[int, ...]:
+    return tuple(range(1, last + 1))
+
+
 class _TurnTimer(NamedTuple):
     """The timer that measures a leader's turn. `round` is the round in which it started."""
 
@@ -84,6 +90,22 @@ class _TurnTimer(NamedTuple):
     started_ns: int
     duration_ms: int
     round: int
+
+
+class _Progress(NamedTuple):
+    """How far a replica has come: its final height, its round, and the kinds of words that it has signed in that round.
+
+    Only the replica's own steps count, each once, so no peer can postpone its retransmissions by sending messages.
+    """
+
+    final: int
+    round: int
+    kinds_said: frozenset[str]
+
+    def updated(self, final: int, round: int, last_words: Iterable[Word]) -> "_Progress":
+        """Return the progress now, given the replica's last word of each kind."""
+        earlier = self.kinds_said if round == self.round else frozenset()
+        return _Progress(final, round, earlier.union(word.kind for word in last_words if word.round == round))
 
 
 class Parameters(CommitteeParameters):
@@ -141,8 +163,8 @@ class Replica(Learner, DecidingEngine):
         # Name -> `since`. A protocol's timer moves from `_running` to `_over` when it fires.
         self._running: dict[str, Hashable] = {}
         self._over: dict[str, Hashable] = {}
-        # (final height, round) at the previous tick, and the ticks since the last retransmission.
-        self._at_tick: tuple[int, int] = (0, 0)
+        # Our progress at the previous tick, and the ticks since the last retransmission.
+        self._at_tick = _Progress(final=0, round=0, kinds_said=frozenset())
         self._idle_ticks = 0
         # The adaptive timeouts that `adapt` has created.
         self._adapting: list[Patience] = []
@@ -154,7 +176,7 @@ class Replica(Learner, DecidingEngine):
         self._expired: int | None = None
         # The timer taken to be the round's timeout: the one with the longest duration. None once it ends.
         self._turn: _TurnTimer | None = None
-        # The number of consecutive ticks in which neither the final height nor the round has changed.
+        # The number of consecutive ticks without progress.
         self._still = 0
         # The longest pause of the retransmission backoff: `PAUSE_MS_MAX` in ticks, rounded down to a power of two.
         pause_ticks = max(1, PAUSE_MS_MAX * MILLISECOND // repeat_interval(parameters.repeat_ms))
@@ -377,7 +399,7 @@ class Replica(Learner, DecidingEngine):
         if isinstance(event, Received):
             self._receive(event.peer, event.message)
         elif isinstance(event, Gathered):
-            # The host has batched these votes (see `ballot`). The empty id stands for no particular delivering peer.
+            # A host has batched these votes. The empty id stands for no particular delivering peer.
             for vote in event.votes:
                 self._receive(b"", vote)
         elif isinstance(event, TimerFired):
@@ -469,7 +491,7 @@ class Replica(Learner, DecidingEngine):
         if name != REPEAT:
             self._over[name] = since
             return
-        position = self.final.number, self.round
+        position = self._at_tick.updated(self.final.number, self.round, self._last.values())
         self._refused = {digest: round for digest, round in self._refused.items() if self.is_current(round)}
         self._idle_ticks += 1
         self._still = self._still + 1 if position == self._at_tick else 0
@@ -555,7 +577,7 @@ class Replica(Learner, DecidingEngine):
         return word_reader(self.messages)
 
     def ballot(self, message: Message) -> VoteInfo | None:
-        """Return how the host may count this vote; None unless it is once per round and has no handler."""
+        """Describe a vote, by which nodes skip obsolete ones; None unless it is once per round and has no handler."""
         committee = self.committee
         # The host counts voters, not seats, so each replica must have exactly one seat (`equal`).
         if not isinstance(message, Word) or isinstance(message, BlockWord) or not committee.equal:
@@ -564,16 +586,13 @@ class Replica(Learner, DecidingEngine):
         if not message.once or type(message) in self._handlers or len(message.claims()) > 1:
             return None
         if not message.needs_quorum and self.parameters.faults_and_quorum(committee.seats) is not None:
-            # A protocol with its own thresholds may act at any count, such as 2f+1, which a batch would hide.
+            # With thresholds of its own, such as 2f+1, a protocol's votes do not count only together.
             return None
-        # The host may hold equal votes back and deliver them together when their count reaches one of `acts_at`.
         slot = (message.kind, message.round)
         # A block's round is at least its height above the starting block, so the round is over at this final height.
         useless_from = self.start + message.round
-        # f+1 include an honest replica: many protocols give up a round at that threshold.
-        threshold = committee.quorum if message.needs_quorum else committee.faults + 1
-        acts_at = tuple(sorted({threshold, committee.quorum}))
-        # With `spent_from` 0, the host may drop further votes as soon as a quorum is reached.
+        # `advance` can read each word in `heard`, so it may act at any count, and the host holds no vote back.
+        acts_at = _counts_up_to(committee.size)
         return VoteInfo(slot, message.claim.digest, message.sender, acts_at, useless_from, spent_from=0)
 
     def status(self) -> dict[str, Any]:

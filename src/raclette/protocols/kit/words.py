@@ -77,7 +77,7 @@ class Word:
     """Message that one replica signs for a `round` (view, epoch, iteration).
 
     With `once`, an honest replica signs at most one per kind and round, in ascending rounds. Set `needs_quorum` if
-    fewer than a quorum have no effect; the host may then batch them for longer.
+    fewer than a quorum have no effect; `lab explore` then delivers them together, whatever `faults_and_quorum` says.
     """
 
     round: int

@@ -165,6 +165,12 @@ class Delivery(ABC):
             if status is RelayStatus.NEWS:
                 self._send_own(envelope, node, self._neighbours[node.index])
 
+    def count_unsent(self, node: Node, message: Message) -> None:
+        """Count a vote that the node has addressed to itself or to an unknown peer. No engine receives it."""
+        envelope = self._make_envelope(node, message, to_all=False)
+        if envelope.ballot is not None:
+            self._send_own(envelope, node, ())
+
     def _make_envelope(self, node: Node, message: Message, *, gossip: bool = False, to_all: bool = True) -> Envelope:
         """Wrap a message. For a proposal that goes `to_all`, also note the time in the world's registry of blocks."""
         payload = node.engine.encode(message)
@@ -181,8 +187,8 @@ class Delivery(ABC):
         policy = self._policies.get(kind, _FIRST if gossip else self._default)
         # `node.counts` is the engine's optional function that describes a message as a vote.
         ballot = node.counts(message) if policy is _QUORUM and node.counts is not None else None
-        # Count only votes that their author sends.
-        if ballot is not None and ballot.author != author:
+        # Count only votes that their author sends, and none of which the engine may act on each.
+        if ballot is not None and (ballot.author != author or len(ballot.acts_at) == ballot.acts_at[-1]):
             ballot = None
         is_word = self._forwarding is not None and not gossip and author_of(message) == author
         content = content_of(payload) >> 1  # 63 bits fit a signed integer

@@ -348,13 +348,14 @@ class EngineLoop:
             self._fire(node, name, number)
 
     def _fire(self, node: Node, name: str, number: int) -> None:
-        """Fire a timer, after delivering the votes that were held back for the node."""
-        del node.timers[name]
+        """Deliver the votes that were held back for the node; then fire the timer, unless they have ended it."""
         self._runaway_timers.fired(self.now, node.index, name)
         held_votes = self.delivery.flush(node.index)  # (event, content for the trace), or None
         if held_votes is not None:
             self.dispatch(node, *held_votes)
-        self.dispatch(node, TimerFired(EPOCH + self.now, name), number)
+        if node.timers.get(name) == (self.now, number):
+            del node.timers[name]
+            self.dispatch(node, TimerFired(EPOCH + self.now, name), number)
 
     def _adopt(self, node: Node, effect: Adopt) -> None:
         node.chain.adopt(effect.block_hash)
@@ -432,7 +433,9 @@ class EngineLoop:
 
     def _send(self, node: Node, effect: Send) -> None:
         receiver = self.index_by_id.get(effect.peer)
-        if receiver is not None and receiver != node.index:
+        if receiver is None or receiver == node.index:
+            self.delivery.count_unsent(node, effect.message)
+        else:
             self.delivery.send(node, receiver, effect.message)
 
     def _fetch(self, node: Node, effect: Fetch) -> None:

@@ -41,6 +41,8 @@ class Parameters(kit.Parameters):
     """Protocol parameters, set in the genesis file."""
 
     epoch_ms: int = Field(500, ge=20, le=600_000, description="Length of an epoch, in milliseconds.")
+    # A replica that has voted waits for the epoch's end, which a shorter time would take for a stall.
+    repeat_ms: int = Field(500, ge=5, le=600_000, description="Time after which a stalled replica retransmits.")
 
 
 @message
