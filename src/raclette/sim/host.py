@@ -500,6 +500,8 @@ class Host:
         header = self._world.ideal_seal.seal(effect.header)  # a stand-in for a proof of work, which needs no search
         detail = {"height": header.number, "block": header.hash.hex()[:12]}
         self._world.note(self.index, "found", detail, header)
+        if self._world.on_mined is not None:
+            self._world.on_mined(header)
         self.happen((NonceFound, (header,)))
 
     def _stop_sealing(self) -> None:

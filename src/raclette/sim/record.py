@@ -345,6 +345,8 @@ class Recorder:
         self._headers: list[Header] = []
         # By block hash: when a message first carried the block, and its header.
         self._first_sent: dict[bytes, tuple[int, Header]] = {}
+        # Each mined header with its time. Some are never sent, and under `hybrid` none belongs to this chain.
+        self._mined: list[tuple[int, Header]] = []
         # Kinds of frames that carry no block, and need not be decoded again.
         self._blockless_kinds: set[str] = set()
         self._committees = CommitteeRecorder(declaration_of(record.protocol), [host.node_id for host in world.hosts])
@@ -353,6 +355,7 @@ class Recorder:
         record.reached[0] = [0] * record.nodes
         world.observers.append(self)
         world.network.on_sent = self._on_sent
+        world.on_mined = lambda header: self._mined.append((world.kernel.now, header))
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         """Record head changes and finality."""
@@ -479,7 +482,7 @@ class Recorder:
         self.record.reached.append([NEVER] * self.record.nodes)
 
     def _add_unadopted(self) -> None:
-        """Add blocks that were sent or stored but never adopted. Skip DAG vertices, which are sent without a parent."""
+        """Add blocks that were sent, stored or mined but never adopted. Skip DAG vertices, which have no parent."""
         unadopted = {
             block_hash: header
             for block_hash, (_, header) in self._first_sent.items()
@@ -493,6 +496,9 @@ class Recorder:
         for header in sorted(unadopted.values(), key=lambda each: (each.number, each.hash)):
             # Add the block. If no message carried it, it is born at its timestamp; `epoch` is the clock at time 0.
             self._index_of(header, max(0, header.timestamp * SECOND - self._world.epoch))
+        for mined_at, header in self._mined:
+            if header.parent_hash in self._indexes:
+                self._index_of(header, mined_at)
 
     def _any_view(self) -> NodeView:
         return self._view_of(next(host for host in self._world.hosts if host.honest))

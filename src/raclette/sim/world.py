@@ -132,6 +132,8 @@ class World:
         self.tamper: Callable[[Frame], Sequence[Frame]] | None = None
         # Hook that returns the delay of a node's timer, from its name and the delay that the node asked for.
         self.timer_delay: Callable[[str, int], int] | None = None
+        # Hook that is told each header that a node has mined.
+        self.on_mined: Callable[[Header], None] | None = None
         # For the watcher: the arriving frame or the mined header that the current log entry is about.
         self.subject: Frame | Header | None = None
         self.hosts: list[Host] = []

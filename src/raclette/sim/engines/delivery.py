@@ -19,6 +19,7 @@ the run. A *kernel* is an implementation of `Delivery`: the reference here, or t
 from abc import ABC, abstractmethod
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Protocol
 
 from raclette.chain.block import Block
@@ -28,6 +29,7 @@ from raclette.node.consensus.neighbours import Neighbourhood
 from raclette.node.consensus.relayed_votes import RelayedHashes, RelayStatus
 from raclette.node.peers.links import Links
 from raclette.node.wire import Neighbours
+from raclette.protocols.certified import Decided
 from raclette.sim.engines import trace
 from raclette.sim.engines.links import LOSS_REASONS, Fate, LinkModel
 from raclette.sim.engines.messages import (
@@ -148,7 +150,22 @@ class Delivery(ABC):
         """Gossip to all nodes."""
         envelope = self._make_envelope(node, message, gossip=True)
         self._mark_seen(node.index, envelope)  # the sender already has it
-        self._send_own(envelope, node, self._neighbours[node.index])
+        for copy, receivers in self._by_body(envelope, node.index, self._neighbours[node.index]):
+            self._send_own(copy, node, receivers)
+
+    def _by_body(
+        self, envelope: Envelope, sender: int, receivers: tuple[int, ...]
+    ) -> list[tuple[Envelope, tuple[int, ...]]]:
+        """Split gossip by size: a certified block costs validators no body, which they have from its proposal."""
+        message, world = envelope.message, self._world
+        if not isinstance(message, Decided) or message.block is None:
+            return [(envelope, receivers)]
+        validators = set(world.nodes[sender].engine.validators())
+        voters = tuple(receiver for receiver in receivers if world.nodes[receiver].node_id in validators)
+        others = tuple(receiver for receiver in receivers if world.nodes[receiver].node_id not in validators)
+        bare_size = len(world.nodes[sender].engine.encode(message)) + FRAME_OVERHEAD_BYTES
+        sizes = ((voters, bare_size), (others, bare_size + world.registry.work.body_bytes(message.block)))
+        return [(replace(envelope, size=size), group) for group, size in sizes if group]
 
     def send(self, node: Node, receiver: int, message: Message) -> None:
         """Send to one node; without a link, send to all neighbours for relaying."""
@@ -259,7 +276,9 @@ class Delivery(ABC):
         """Deliver gossip. Without a full mesh, also forward its first copy to all neighbours but `sender`."""
         is_first_copy = self._mark_seen(receiver, envelope)
         if is_first_copy and self._forwarding is not None:
-            self._transmit(envelope, receiver, tuple(n for n in self._neighbours[receiver] if n != sender))
+            next_hops = tuple(n for n in self._neighbours[receiver] if n != sender)
+            for copy, receivers in self._by_body(envelope, receiver, next_hops):
+                self._transmit(copy, receiver, receivers)
         if is_first_copy or envelope.policy is _EVERY:
             self._world.deliver(receiver, envelope)
 
