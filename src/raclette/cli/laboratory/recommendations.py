@@ -73,7 +73,7 @@ def recommend(
     if json:
         print_json(to_json(curves, troubles, rate))
     else:
-        print_table("which protocol for me?", HEAD, table(curves), numbers=HEAD[2:])
+        print_table("which protocol for me?", HEAD, table(curves), numbers=HEAD[2:-1])
         if rate:
             rows_at_rate = asked_table(curves, rate)
             print_table(f"at {rate:,} transactions a second", ASKED_HEAD, rows_at_rate, numbers=ASKED_HEAD[2:3])

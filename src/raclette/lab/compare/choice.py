@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import cached_property
 from itertools import accumulate, pairwise
-from math import ceil
+from math import ceil, inf
 from statistics import fmean, linear_regression
 from typing import Any, NamedTuple
 
@@ -30,20 +30,24 @@ from raclette.lab.compare.run import run_job, run_until_final
 from raclette.lab.compare.steady import growth, steady_mean
 from raclette.lab.measured_runs import each_run
 from raclette.lab.workers import Died
-from raclette.primitives.errors import RacletteError
+from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols import declaration_of
+from raclette.protocols import declaration_of, find_protocol
 from raclette.sim import measures
-from raclette.sim.config import MINING_INTERVAL_S, SimConfig, Workload
+from raclette.sim.config import MINING_INTERVAL_S, SimConfig, Workload, with_defaults
 from raclette.sim.engines import EnginesRun, run_engines
 from raclette.sim.engines.run import WORK_START
 from raclette.sim.measured_code import measured_code
 from raclette.sim.models import Lan, NetworkSpec
+from raclette.sim.network import FRAME_OVERHEAD_BYTES
 from raclette.sim.record import NEVER
 from raclette.sim.simulate import Simulation
 
 # Size of a gossiped transaction; blocks carry its short id.
 ITEM_BYTES = 250
+# Near its limit a link is busy, so gossip offers each transaction by its id and size, and the receiver requests it. An
+# offer shares its frame with a few others, whereas a request has one of its own.
+OFFER_BYTES, REQUEST_BYTES = 55, 34 + FRAME_OVERHEAD_BYTES
 BLOCK_ITEMS = GAS_LIMIT_DEFAULT // GAS_PER_TRANSACTION  # transactions in a full block
 # An assumption: the transactions per second that one core validates and executes. It is a round number near what
 # `raclette lab bench live` finds on a server.
@@ -55,6 +59,8 @@ PORTIONS = 24
 MINED_BLOCKS, MINED_LOAD_FRACTIONS = 32, (0.5, 0.85)
 # The bisection for the highest sustainable load stops at this resolution, as a fraction of the limit.
 LOAD_RESOLUTION = 0.16
+# Only a timer of at most so many times the interval of full blocks is tried as the limit of the throughput.
+_TIMER_BLOCKS_MAX = 32
 # Share of an uplink left for votes and blocks at the highest load.
 UPLINK_RESERVE = 0.04
 # A latency is steady if it grows by no more than the first factor within a run (`steady.growth`). A load is over the
@@ -114,8 +120,11 @@ class Place:
 
     def spare_bits_per_s(self, speed: float) -> float:
         """Return the bits per second left of an uplink after gossiping `speed` transactions per second."""
-        # Each transaction goes to all other replicas, and all uplinks share that traffic equally.
-        return self.mbit_s * 1e6 - speed * 8 * ITEM_BYTES * (self.nodes - 1) / self.nodes
+        # Each other replica requests and gets a transaction once, and offers it to all but its sender. All uplinks
+        # share that traffic equally.
+        others = self.nodes - 1
+        gossip_bytes = others * (REQUEST_BYTES + ITEM_BYTES + others * OFFER_BYTES)
+        return self.mbit_s * 1e6 - speed * 8 * gossip_bytes / self.nodes
 
     @property
     def network(self) -> NetworkSpec:
@@ -177,6 +186,7 @@ class Curve:
     """A protocol's loads in a place; if there are none, `why` has the reason. `by_depth`: finality by depth.
 
     `asked` is the run at the user's rate; None without one, if it is not sustained, or if it is above the limit.
+    `limited_by` names what sets that limit, with its value.
     """
 
     protocol: str
@@ -185,6 +195,7 @@ class Curve:
     by_depth: bool = False
     why: str = ""
     asked: Load | None = None
+    limited_by: str = ""
 
     @property
     def latency_ms(self) -> float:
@@ -306,11 +317,17 @@ class Trial:
     def run(self, portions: int, items: int, pace: int) -> Outcome | None:
         """Send `portions` of `items` transactions, `pace` ns apart. Return None if none became final."""
         speed = items * SECOND / pace if pace else 0.0  # a burst's gossip is not charged to the uplinks
+        network = Lan(self.place.delay_ms * MILLISECOND, round(self.place.spare_bits_per_s(speed)))
+        return self._run_on(network, self.parameters, portions, items, pace)
+
+    def _run_on(
+        self, network: Lan, parameters: Mapping[str, Any], portions: int, items: int, pace: int
+    ) -> Outcome | None:
         report = run_engines(
             protocol=self.protocol,
             nodes=self.place.nodes,
-            network=Lan(self.place.delay_ms * MILLISECOND, round(self.place.spare_bits_per_s(speed))),
-            parameters=self.parameters,
+            network=network,
+            parameters=parameters,
             blocks=portions,  # despite its name, the number of arriving batches
             items=items,
             item_bytes=SHORT_ID_BYTES,
@@ -374,12 +391,49 @@ class Trial:
             loads.append(load)
             sustained = fraction
         curve = Curve(self.protocol, self.place, tuple(loads), by_depth)
+        curve = replace(curve, limited_by=self._limit_of(curve.peak_rate, burst))
         # Try the user's rate up to `LOAD_RESOLUTION` above the highest sustained load; the true limit may lie there.
         # With finality by depth there is no such margin: those runs are too noisy to show an overload.
         is_possible = self.rate <= (
             curve.peak_rate if by_depth else min(self.place.peak_rate, curve.peak_rate + LOAD_RESOLUTION * rate_limit)
         )
         return replace(curve, asked=self._measure_user_rate(pace, idle_load)) if self.rate and is_possible else curve
+
+    def _limit_of(self, peak_rate: float, burst: Outcome) -> str:
+        """Name what limits the throughput: the links, or full blocks and whatever spaces them.
+
+        The burst is repeated with each suspect eased by a factor of two, and the greatest gain decides.
+        """
+        place, parameters = self.place, self._all_parameters
+        links, blocks = f"the links ({place.mbit_s:,} Mbit/s)", f"the block size ({BLOCK_ITEMS:,} transactions) and"
+        if peak_rate >= (1 - 2 * LOAD_RESOLUTION) * place.peak_rate:  # gossip alone nearly fills the uplinks
+            return links
+        if self.by_depth:
+            return f"{blocks} the time between blocks ({self._block_time / SECOND:g} s)"
+        # At its peak, the protocol has only what gossip leaves of the uplinks.
+        spare, delay = round(place.spare_bits_per_s(peak_rate)), place.delay_ms * MILLISECOND
+        suspects = {
+            links: (Lan(delay, 2 * spare), {}),
+            f"{blocks} the delay ({place.delay_ms} ms)": (Lan(delay // 2, spare), {}),
+        }
+        # A much longer timer cannot be what spaces the blocks.
+        longest_ms = _TIMER_BLOCKS_MAX * 1_000 * BLOCK_ITEMS / (burst.speed or place.peak_rate)
+        for name, value in parameters.items():
+            if name.endswith("_ms") and isinstance(value, int) and 1 < value <= longest_ms:
+                suspects[f"{blocks} a timer ({name} = {value})"] = Lan(delay, spare), {name: value // 2}
+        return max(suspects, key=lambda name: self._burst_speed(*suspects[name]))
+
+    def _burst_speed(self, network: Lan, overrides: Mapping[str, Any]) -> float:
+        """Return the throughput of a burst with other links or parameters; 0 if the protocol refuses these."""
+        try:
+            burst = self._run_on(network, {**self.parameters, **overrides}, self.place.schedule.full, BLOCK_ITEMS, 0)
+        except ConfigError:
+            return 0.0
+        return 0.0 if burst is None else burst.speed or inf  # a speed of 0: all blocks were final at once
+
+    @property
+    def _all_parameters(self) -> Mapping[str, Any]:
+        return with_defaults(self.protocol, find_protocol(self.protocol).parameters.written_out(self.parameters))
 
     def _measure_user_rate(self, pace: int, idle: Load) -> Load | None:
         """Run the user's rate, on whole nodes if that is affordable; return None if it is not sustained."""

@@ -47,7 +47,7 @@ from raclette.sim.config import Workload
 # Latencies that differ by less than this factor count as equal, however narrow their intervals are.
 TIE = 1.05
 # Column headings of `table`, `asked_table`, `best_table` and `trouble_table`.
-HEAD = ("network", "protocol", "idle latency", "latency at the limit", "transactions/s")
+HEAD = ("network", "protocol", "idle latency", "latency at the limit", "transactions/s", "limited by")
 ASKED_HEAD = ("network", "protocol", "latency at your rate", "measured on")
 BEST_HEAD = ("network", "lowest latency", "highest throughput")
 TROUBLE_HEAD = ("protocol", "leader crashes", "leader equivocates", "timeout")
@@ -119,7 +119,19 @@ def _best_in(place: Place, curves: Sequence[Curve], rate: float) -> tuple[str, s
     # `leaders` prefers low values, hence the reciprocal; `single` makes an estimate without an interval.
     highest = leaders({name: single(1 / limit) for name, limit in limits.items()}, tie=1 / (1 - LOAD_RESOLUTION)).best
     amount = _format_range([_format_rate(limits[name]) for name in reversed(highest)])
-    return latency, f"{listed([name for name in limits if name in highest])} ({amount} transactions/s)"
+    winners = [curve for curve in curves if curve.place == place and curve.protocol in highest]
+    return latency, f"{listed([curve.protocol for curve in winners])} ({amount} transactions/s){_limits_text(winners)}"
+
+
+def _limits_text(curves: Sequence[Curve]) -> str:
+    """Say what limits these curves' throughput, as a clause to append; empty if that is unknown."""
+    by_limit: dict[str, list[str]] = {}
+    for curve in curves:
+        if curve.limited_by:
+            by_limit.setdefault(curve.limited_by, []).append(curve.protocol)
+    if len(by_limit) == 1:
+        return f", limited by {next(iter(by_limit))}"
+    return "".join(f"; {listed(names)} limited by {limit}" for limit, names in by_limit.items())
 
 
 def _format_range(ascending: Sequence[str]) -> str:
@@ -215,6 +227,7 @@ def table(curves: Sequence[Curve]) -> list[tuple[str, ...]]:
             _format_latency(curve.loads[0]) if curve.loads else "-",
             _format_latency(curve.loads[-1]) if curve.loads else "-",
             _format_rate(curve.peak_rate) if curve.loads else "-",
+            curve.limited_by or "-",
         )
         for curve in curves
     ]
