@@ -1,6 +1,7 @@
 """Tests of the judge: a textbook's cases get the verdict that theory predicts, on every host and for every protocol."""
 
 import asyncio
+from pathlib import Path
 from typing import NamedTuple
 
 import pytest
@@ -10,6 +11,7 @@ from raclette.deploy.links import Loopback
 from raclette.lab.scenario import ScenarioError, resolve, run_seed, scenario_from, to_config, verdict
 from raclette.lab.testbed.namespaces import open_namespaces, why_not
 from raclette.lab.testbed.run import run_on_processes
+from raclette.protocols.kit import example
 from raclette.sim.attacks import Selfish, run_attack
 
 HOLDS, STALLS, FORKS = "holds", "stalls", "forks"
@@ -35,6 +37,7 @@ class Case(NamedTuple):
     miners: str | None
     excused: dict | None = None
     payments: int = 12
+    stall: str = "no-quorum"  # the reason, where the verdict is STALLS
 
 
 def crash(*nodes, **keys):
@@ -62,15 +65,35 @@ CASES = {
 }
 
 
+# The seconds in which a run that can settle does so. `hybrid` replaces a committee without a quorum only after many
+# snail blocks, which come slowly with few miners left.
+SETTLE_S = {"hybrid": 3_000}
+SETTLE_DEFAULT_S = 120
+PROCESSES_SETTLE_S = 30
+# Under `hybrid`, the remaining miners elect a new committee; after a split in halves, each side elects its own.
+HYBRID = {
+    "f+1-down": {"voters": HOLDS},
+    "one-down-one-cut-off": {"voters": HOLDS, "excused": {"down": [3], "cut off": [0]}},
+    "half-cut-off": {"voters": FORKS},
+}
+
+
+def for_protocol(protocol, name):
+    case = CASES[name]
+    if protocol == "hybrid":
+        return case._replace(**HYBRID.get(name, {}))
+    return case._replace(stall="split") if protocol == "nakamoto" and name != "all-down" else case
+
+
 def prediction(protocol, case):
     return case.miners if protocol == "nakamoto" else case.voters
 
 
-def scenario_of(protocol, fidelity, case):
+def scenario_of(protocol, fidelity, case, settle=None):
     raw = {"fidelity": fidelity, "protocol": {"name": protocol} | PARAMETERS.get(protocol, {}), "faults": case.faults}
     workload = {"count": case.payments, "rate": 2}
     if fidelity == "full":
-        settle = 120 if prediction(protocol, case) == HOLDS else 8  # a run that holds ends as soon as it has settled
+        settle = settle or SETTLE_S.get(protocol, SETTLE_DEFAULT_S)
         stop = {"seconds": 1, "blocks": 2 if case.payments else 0, "limit": 12, "settle": settle}
         return scenario_from(raw | {"workload": workload | {"accounts": 12}, "stop": stop})
     if PROTOCOLS[protocol].seals:
@@ -90,6 +113,9 @@ def check(report, protocol, case):
     if protocol == "nakamoto" and report["fidelity"] == "engine":
         predicted = HOLDS  # this host has no time limit, so every partition heals
     assert verdict_of(report) == predicted, report["violations"]
+    if predicted == STALLS:
+        assert report["stall"] == case.stall
+        assert ("too short" in report["violations"][0]["detail"]) == (case.stall not in ("no-quorum", "split"))
     if predicted == HOLDS and report["fidelity"] != "engine":
         assert report["transactions"] == case.payments
     if predicted == case.voters == HOLDS and protocol != "nakamoto":
@@ -98,7 +124,7 @@ def check(report, protocol, case):
 
 def table():
     return [
-        pytest.param(protocol, case, id=f"{protocol}-{name}")
+        pytest.param(protocol, for_protocol(protocol, name), id=f"{protocol}-{name}")
         for protocol in PROTOCOLS
         for name, case in CASES.items()
         if protocol != "nakamoto" or case.miners
@@ -163,8 +189,7 @@ def test_wipes_exceed_the_bound_only_if_the_nodes_return_during_the_run(fidelity
 def test_majority_that_stalls_although_it_has_a_quorum_fails(fidelity):
     heavy_loss = {"kind": "impair", "at": "2s", "for": "1000h", "loss": "99.9%"}
     report = run_seed(scenario_of("pbft", fidelity, Case([crash(3), heavy_loss], STALLS, None)), 1).report
-    assert verdict_of(report) == STALLS
-    assert "quorum" not in report["violations"][0]["detail"]
+    assert (verdict_of(report), report["stall"]) == (STALLS, "work")
 
 
 @pytest.mark.slow
@@ -175,6 +200,7 @@ def test_node_that_fails_without_a_planned_fault_fails_the_run(mishap):
     scenario = scenario_from({"nodes": 7, "faults": [crash(6)], "workload": {"count": 4}, "stop": {"settle": 5}})
     report = run_seed(scenario, 1, before=lambda simulation: mishap(simulation.world)).report
     assert (verdict_of(report), report["excused"]) == (STALLS, {"down": [6]})
+    assert report["stall"] in ("node-down", "work")
 
 
 @pytest.mark.slow
@@ -242,6 +268,96 @@ def test_accounts_without_money_send_no_payments(ledger):
     assert (report["violations"], report["transactions"]) == ([], 30)
 
 
+# Chains that make blocks without transactions
+
+
+def steady(protocol, *faults, seconds=60, **keys):
+    raw = {
+        "protocol": protocol,
+        "workload": {"count": 4, "rate": 5},
+        "faults": list(faults),
+        "stop": {"seconds": seconds},
+    }
+    return run_seed(scenario_from(raw | keys), 1).report
+
+
+def liar(kind, *nodes):
+    return {"liars": [{"kind": kind, "nodes": list(nodes)}], "beyond": True}
+
+
+IDLE_PBFT = {"name": "pbft", "idle_interval_ms": 500}
+BALLOT = {"name": "ballot", "quorum": "2/3"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("protocol", "faults", "keys", "stall"),
+    [
+        ("nakamoto", [crash(0, 1, at="30s")], {"observers": 2}, "no-quorum"),
+        (BALLOT, [], liar("silent", 1, 2, 3) | {"workload": {"count": 0}}, "no-quorum"),
+        (IDLE_PBFT, [crash(1, at="20s")], liar("silent", 3), "no-quorum"),
+        ("pbft", [crash(1, at="20s")], liar("silent", 3), "no-quorum"),
+        (
+            IDLE_PBFT,
+            [{"kind": "impair", "at": "20s", "for": "1000h", "loss": "99.99%"}],
+            {"stop": {"blocks": 1, "limit": 59}},
+            "halt",
+        ),
+        (IDLE_PBFT, [crash(1, at="59s")], liar("withhold-votes", 3), "halt"),
+    ],
+)
+def test_chain_that_halts_after_the_last_payment_fails(protocol, faults, keys, stall):
+    report = steady(protocol, *faults, **keys)
+    assert (verdict_of(report), report["stall"], report["transactions"]) == (STALLS, stall, report["submitted"])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("protocol", "faults", "keys"),
+    [
+        ({"name": "nakamoto", "block_interval_s": 600}, [crash(3, at="5s")], {"workload": {"count": 0}}),
+        ({"name": "pbft", "idle_interval_ms": 3_600_000}, [crash(0, at="5s")], {}),
+        ("nakamoto", [crash(0, at="30s")], {"hash-power": {"kind": "list", "values": [997, 1, 1, 1]}}),
+        (IDLE_PBFT, [crash(0, at="59900ms")], {}),
+        ("pbft", [crash(0, at="5s")], {}),
+    ],
+)
+def test_healthy_chain_with_rare_blocks_passes(protocol, faults, keys):
+    assert steady(protocol, *faults, **keys)["violations"] == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("is_steady", "gives_up", "goal", "stall", "drops_goal"),
+    [
+        (True, True, 50, "", False),
+        (True, False, 50, "goal", False),
+        (True, False, 0, "halt", False),
+        (False, True, 50, "", True),
+        (False, False, 0, "", False),
+    ],
+)
+def test_idle_run_shows_whether_a_users_protocol_owes_blocks(
+    is_steady, gives_up, goal, stall, drops_goal, tmp_path, monkeypatch
+):
+    source, name = Path(example.__file__).read_text(), f"own_{is_steady}_{gives_up}_{goal}".lower()
+    if not gives_up:
+        source = source.replace("self.say(GiveUp(round))", "pass")
+    (tmp_path / f"{name}.py").write_text(source + ("Example.owes = lambda self, tip: True\n" if is_steady else ""))
+    monkeypatch.setenv("RACLETTE_PATH", str(tmp_path))
+    report = steady(name, crash(0, at="8s"), stop={"seconds": 20, "blocks": goal, "limit": 150, "settle": 30})
+    assert (report["stall"], bool(report["unreachable_goal"])) == (stall, drops_goal)
+    assert verdict_of(report) == (STALLS if stall else HOLDS)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["pbft", "nakamoto"])
+@pytest.mark.parametrize("fault", [{"kind": "churn", "away": "3s"}, {"kind": "skip-time", "by": "1s", "nodes": [3]}])
+def test_tolerated_fault_that_outlasts_the_run_excuses_its_node(protocol, fault):
+    report = steady(protocol, fault | {"at": "2s", "for": "10min"}, stop={"blocks": 3, "limit": 40})
+    assert (report["violations"], list(report["excused"])) == ([], ["down"])
+
+
 # Real processes
 
 
@@ -261,11 +377,15 @@ def run_testbed(scenario, folder):
     return asyncio.run(run())
 
 
+# The testbed cannot make a node deaf, and a new committee of `hybrid` takes over twenty minutes.
+NOT_ON_PROCESSES = {*(f"{protocol}-deaf" for protocol in PROTOCOLS), *(f"hybrid-{name}" for name in HYBRID)}
+
+
 @pytest.mark.long
 @pytest.mark.live
-@pytest.mark.parametrize(("protocol", "case"), [each for each in table() if "deaf" not in each.id])
+@pytest.mark.parametrize(("protocol", "case"), [each for each in table() if each.id not in NOT_ON_PROCESSES])
 def test_processes_get_the_predicted_verdict(protocol, case, tmp_path):
-    check(run_testbed(scenario_of(protocol, "full", case), tmp_path), protocol, case)
+    check(run_testbed(scenario_of(protocol, "full", case, PROCESSES_SETTLE_S), tmp_path), protocol, case)
 
 
 # Attackers on both sides of one half

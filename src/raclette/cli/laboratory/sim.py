@@ -312,28 +312,27 @@ def _run_scenario_once(
     seed = scenario.seeds[0]
     title = f"{request.file.name}, seed {seed}"
     config = to_config(resolve(scenario, seed), request.file.folder)  # `resolve` draws the scenario's random parts
-    if watch:
-        _run_config(config, outputs, title, json=json, watch=True)
-        return
     folder = check_report_folder(request, out)
     entries: list[Entry] = []
     finished: list[Simulation] = []  # receives the simulation after a run at full fidelity
     log_sink = entries.append if outputs.needs_entries else None
-    with (
-        filming(log_sink, blocks=scenario.stop.blocks) as recorder,
-        run_progress(title) as with_progress,
-    ):
+
+    def run(simulation: "Simulation") -> "SimReport":
+        outputs.trace.follow(simulation)
+        if watch:
+            return _watch(simulation, title)
+        with run_progress(title) as with_progress:
+            return with_progress(simulation).run()
+
+    with filming(log_sink, blocks=scenario.stop.blocks) as recorder:
         # Only a playback page needs the recorder, which passes each entry on to `log_sink`.
         sink = recorder if outputs.screen else log_sink
-        outcome = run_seed(
-            scenario,
-            seed,
-            request.file.folder,
-            record=True,
-            log=sink,
-            before=lambda simulation: with_progress(outputs.trace.follow(simulation)),  # attaches both observers
-            after=finished.append,
-        )
+        try:
+            outcome = run_seed(
+                scenario, seed, request.file.folder, record=True, log=sink, after=finished.append, run=run
+            )
+        except _UserQuit:
+            return
     outputs.trace.finish(outcome.report, outcome.record)
     write_error = _write_entries(entries, config, title, outcome.violations, outputs)
 
@@ -354,6 +353,19 @@ def _run_scenario_once(
 
     write_error += _write_playback_page(outputs.screen, film)
     report_outcomes(request, [outcome], json=json, folder=folder, playback=outputs.screen, write_error=write_error)
+
+
+class _UserQuit(BaseException):
+    """The user has left the live view before the run's end. It is no `Exception`, which would count as a violation."""
+
+
+def _watch(simulation: "Simulation", title: str) -> "SimReport":
+    """Run a simulation in the live view. Raises _UserQuit."""
+    from raclette.cli.laboratory.watch import watch
+
+    if (report := watch(simulation, title)) is None:
+        raise _UserQuit
+    return report
 
 
 def _write_playback_page(playback: PlaybackFile | None, make: "Callable[[], Film]") -> str:

@@ -41,6 +41,13 @@ _NODE_FAULTS = {
     "skew-clock": "had a wrong clock",
     "drift-clock": "had a wrong clock",
 }
+# The predicates that differ after several nodes.
+_PLURALS = {
+    "restore": "lost their databases",
+    "sign-again": "were stopped to sign again",
+    "old-machine": "ran on their old machines",
+    "lose-frames": "were set to lose incoming frames",
+}
 # Faults that slow the network without stopping it.
 _SLOWING = frozenset({"slow-disk", "slow-processor", "slow-link", "impair", "churn", "skew-clock", "drift-clock"})
 
@@ -75,7 +82,9 @@ def what_happened(kind: str, faults: Sequence[dict[str, Any]]) -> str:
     """
     first = faults[0]
     if kind in _NODE_FAULTS:
-        return f"{format_nodes({fault['node'] for fault in faults})} {_NODE_FAULTS[kind]}"
+        nodes = {fault["node"] for fault in faults}
+        predicate = _NODE_FAULTS[kind] if len(nodes) == 1 else _PLURALS.get(kind, _NODE_FAULTS[kind])
+        return f"{format_nodes(nodes)} {predicate}"
     if kind == "partition":
         number = _NUMBERS.get(len(first["groups"]), str(len(first["groups"])))
         way = " in one direction" if first.get("one_way") else ""

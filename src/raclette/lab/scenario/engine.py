@@ -354,7 +354,7 @@ def _relay_violations(relay: Relayed, config: SimConfig, blocks: int, end: int) 
     # Here `blocks` counts stale blocks too, so it is no goal of heights. The relay outwaits every partition.
     judge = LivenessJudge(replace(config, blocks=0), limit=None)
     if failure := judge.failure(end, dict.fromkeys(range(config.nodes), Heights()), unfinished):
-        violations.append(_violation(_LIVENESS, end, failure))
+        violations.append(_violation(_LIVENESS, end, failure.detail))
     weights = _cumulative_work(relay)
     head_weights = [weights[relay.register.slots[header.hash]] for header in relay.heads()]
     behind = len(head_weights) - head_weights.count(max(head_weights))
@@ -434,6 +434,7 @@ def _run_votes(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRec
         lost=result.lost,
         misbehaved=result.accusations,
         excused=run.roster.excused_by_reason(),
+        stall="" if run.failure is None else run.failure.cause.value,
     )
     return report, record
 

@@ -62,7 +62,7 @@ def gather(runs: Sequence[tuple[Row, Iterable[str]]], keys: Sequence[str] = ()) 
 def _swept_run_notes(scenario: Scenario, row: Row) -> Iterator[str]:
     """Yield one run's warnings about liars and faults, then its ordinary notes."""
     if row.get("beyond"):  # True if the run was beyond the protocol's claimed fault tolerance
-        who = "The liars" if scenario.liars else "The wiped validators"
+        who = "The liars" if scenario.liars or scenario.fidelity == "instant" else "The wiped validators"
         yield f"{who} exceeded what {scenario.protocol.name} tolerates, so a violation is no fault of the protocol."
     if row.get("violated") and not row.get("as_expected"):
         yield f"The check {row['violated'].partition(':')[0]} failed."

@@ -36,7 +36,7 @@ from raclette.sim.liveness import advise_longer_run
 from raclette.sim.log import Entry
 from raclette.sim.measured_code import measured_code
 from raclette.sim.record import RunRecord
-from raclette.sim.simulate import Simulation
+from raclette.sim.simulate import SimReport, Simulation
 
 # Stand-ins for a checker's name in the violation of a run that raised an exception, or whose process died.
 EXCEPTION, WORKER_DIED = "exception", "worker-died"
@@ -82,11 +82,13 @@ def run_seed(
     log: Callable[[Entry], None] | None = None,
     before: Callable[[Simulation], object] | None = None,
     after: Callable[[Simulation], None] | None = None,
+    run: Callable[[Simulation], SimReport] = Simulation.run,
 ) -> Outcome:
     """Run one seed. A workload that gave no block fails, whichever checkers are active. Raises ConfigError.
 
     Relative paths in the scenario start at `folder`. With whole nodes, `log` receives every entry, `before` the new
     simulation and `after` the finished one. `record` keeps the timeline, which is made anyway for the metrics.
+    `run` may observe the simulation's `steps`; it must take them all, and return what `finish` does.
     """
     # Called only for its check that any loaded custom code still matches its files.
     measured_code([scenario.protocol.name], [scenario.ledger])
@@ -103,7 +105,7 @@ def run_seed(
             simulation = Simulation(to_config(resolved, folder), log, record=True, warm_up=scenario.warm_up)
             if before is not None:
                 before(simulation)
-            result, run_record = simulation.run(), simulation.record
+            result, run_record = run(simulation), simulation.record
             if after is not None:
                 after(simulation)
     except ConfigError:  # a mistake in the scenario is no finding about the protocol
@@ -123,7 +125,7 @@ def run_seed(
     report = replace(result, beyond=bool(excess)).to_json()
     if not excess:
         key = "stop.settle" if scenario.fidelity == "full" else "stop.limit"
-        advise_longer_run(report["violations"], key, has_liars=bool(scenario.liars))
+        advise_longer_run(report["violations"], result.stall, key, has_liars=bool(scenario.liars))
     if run_record is not None and excess:  # the reason as text; empty within the tolerance
         run_record.conditions.caveats.append(excess)
     metrics = measure(scenario.metrics, report, run_record, race=is_race) if run_record is not None else {}

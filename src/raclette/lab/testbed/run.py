@@ -36,7 +36,7 @@ from raclette.sim.config import (
     workload_parameters,
 )
 from raclette.sim.faults import quiet_from
-from raclette.sim.liveness import Heights, LivenessJudge, advise_longer_run
+from raclette.sim.liveness import Failure, Heights, LivenessJudge, advise_longer_run
 from raclette.sim.models import make_model
 from raclette.sim.record import RunRecord, fault_periods
 from raclette.sim.simulate import conditions_of
@@ -150,7 +150,7 @@ class _Runner:
         faults = asyncio.create_task(self._faults.run())
         clients = asyncio.create_task(self._clients.run())
         try:
-            unsettled = await self._wait_until_settled(config, faults)
+            failure = await self._wait_until_settled(config, faults)
         finally:
             for task in (faults, clients):
                 task.cancel()
@@ -160,22 +160,23 @@ class _Runner:
         self._record.down = [node for node in range(config.nodes) if node in excused or node not in running]
         # Each of these calls checks one property, and adds its failures to `verdicts.violations`.
         verdicts = Verdicts(self._observer, self._network.nodes)
-        verdicts.liveness(unsettled)
+        verdicts.liveness("" if failure is None else failure.detail)
         if config.workload.count:
             verdicts.progress()
         verdicts.agreement()
         verdicts.exactly_once()
         await verdicts.supply(sum(int(entry["balance"], 0) for entry in self._network.genesis.alloc.values()))
         await verdicts.outcomes(config.workload.calls, self._clients.hashes)
-        advise_longer_run(verdicts.violations, "stop.settle")
+        stall = "" if failure is None else failure.cause.value
+        advise_longer_run(verdicts.violations, stall, "stop.settle")
         await count_frames(self._network.nodes, self._record)  # fills the record's `sent` and `sent_bytes`
         self._record.orders = self._clients.transaction_times()  # an "order" is a client's transaction
         self._observer.finish()  # marks the record's main chain and final blocks
         self._record.faults = fault_periods(self._faults.injected, self._record.end)
-        return RunResult(await self._report(verdicts), self._record)
+        return RunResult(await self._report(verdicts) | {"stall": stall}, self._record)
 
-    async def _wait_until_settled(self, config: SimConfig, faults: asyncio.Task[None]) -> str:
-        """Wait until the scenario has ended and settled, or timed out; return the unmet condition, or "".
+    async def _wait_until_settled(self, config: SimConfig, faults: asyncio.Task[None]) -> Failure | None:
+        """Wait until the scenario has ended and settled, or timed out; return why liveness fails, or None.
 
         The stages are those of a simulated run, which `SimConfig` describes.
         """
@@ -187,14 +188,17 @@ class _Runner:
                 faults.result()  # raises if a fault could not be injected
             is_over = now >= scenario_end and faults.done()
             is_cut_short = config.time_limit is not None and now >= config.time_limit
+            self._judge.observe(now, running, self._unfinished, is_over=is_over)
             if not (is_over or is_cut_short):
                 unsettled = self._unfinished(list(running)) if running else "all nodes are down"
             else:
-                unsettled = self._judge.failure(now, running, self._unfinished)
-                if deadline is None and (is_cut_short or not self._judge.shortfall(now, running, self._unfinished)):
+                failure = self._judge.failure(now, running, self._unfinished)
+                awaited = "the next block has not come" if self._judge.awaits_block(now) else ""
+                unsettled = awaited if failure is None else failure.detail
+                if deadline is None and (is_cut_short or not self._judge.shortfall(now, running)):
                     deadline = now + config.settle
                 if deadline is not None and (not unsettled or now >= deadline):
-                    return unsettled
+                    return failure
             self._progress(f"{now / SECOND:6.1f} s  {unsettled or 'settled'}")
             await asyncio.sleep(POLL_INTERVAL_S)
 

@@ -35,7 +35,7 @@ from raclette.sim.engines.world import EngineLoop
 from raclette.sim.fast import choose_kernel
 from raclette.sim.faults import Fault
 from raclette.sim.hash_rates import Rate, split_power
-from raclette.sim.liveness import Heights, LivenessJudge
+from raclette.sim.liveness import Failure, Heights, LivenessJudge
 from raclette.sim.models import NetworkModel, make_model
 from raclette.sim.topology import random_regular
 from raclette.sim.world import make_seal, make_signatures, node_ids
@@ -235,12 +235,17 @@ class EnginesRun:
         self._judge = LivenessJudge(judged, limit=deadline)
         # After `run`: which nodes had to decide the work, and why liveness has failed, if it has.
         self.roster = self._judge.roster(0)
-        self.liveness_failure = ""
+        self.failure: Failure | None = None
 
     @classmethod
     def make(cls, **arguments: Any) -> "EnginesRun":
         """Create a run with the defaults of `run_engines`."""
         return cls(**(_DEFAULTS | arguments))
+
+    @property
+    def liveness_failure(self) -> str:
+        """The text of `failure`; empty if there is none."""
+        return "" if self.failure is None else self.failure.detail
 
     def run(self) -> EnginesReport:
         """Run until the work is decided and messages in flight have arrived.
@@ -255,13 +260,13 @@ class EnginesRun:
             self._run_until_decided()
             running = {node.index: Heights() for node in world.nodes if node.alive}  # engines have no goal of heights
             self.roster = self._judge.roster(world.now)
-            self.liveness_failure = self._judge.failure(world.now, running, self._undecided)
-            if not self.liveness_failure:
+            self.failure = self._judge.failure(world.now, running, self._undecided)
+            if self.failure is None:
                 world.drain()
         finally:
             if was_enabled:
                 gc.enable()
-        return self._report(complete=not self.liveness_failure)
+        return self._report(complete=self.failure is None)
 
     def _run_until_decided(self) -> None:
         """Run until the required nodes are done, or until the deadline. A fault excuses a node once it has begun."""

@@ -7,10 +7,11 @@ effects. Times are ns from the start of the run, and nodes are named by their in
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple, TypeAlias
 
+from raclette.sim.faults.clock import SkipTime
 from raclette.sim.faults.contract import Fault
 from raclette.sim.faults.disk import FullDisk
 from raclette.sim.faults.network import CutLink, Impair, LoseFrames, Partition, SlowLink
-from raclette.sim.faults.processes import Crash, Join, Move, Pause, Restore, SignAgain, Standstill
+from raclette.sim.faults.processes import Churn, Crash, Join, Move, Pause, Restore, SignAgain, Standstill
 from raclette.sim.network import Impairment
 
 
@@ -59,7 +60,7 @@ class Span(NamedTuple):
 
     @property
     def effect(self) -> Effect | None:
-        """What holds throughout the span; None if only the fault's class describes it, as for a wrong clock."""
+        """What holds throughout the span; None if no single effect describes it, as for a wrong clock or churn."""
         match fault := self.fault:
             case Crash():
                 return Down(fault.node, fault.wipe)
@@ -78,6 +79,16 @@ class Span(NamedTuple):
             case Impair():
                 return fault.impairment
         return None
+
+    def effects_at(self, time: int, node_count: int) -> tuple[Effect, ...]:
+        """Return what holds at a time within the span, in a network of `node_count` nodes."""
+        match fault := self.fault:
+            case Churn():
+                node, _, _ = fault.turn((time - self.begin) // max(1, fault.away_ns), node_count)
+                return (Down(node),)
+            case SkipTime():
+                return tuple(map(Down, fault.nodes or range(node_count)))
+        return () if self.effect is None else (self.effect,)
 
     def lasts_until(self, time: int) -> bool:
         """Return whether the fault does not end before `time`."""
