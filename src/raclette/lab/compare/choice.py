@@ -412,7 +412,7 @@ class Trial:
             return f"{blocks} the time between blocks ({self._block_time / SECOND:g} s)"
         # At its peak, the protocol has only what gossip leaves of the uplinks.
         spare, delay = round(place.spare_bits_per_s(peak_rate)), place.delay_ms * MILLISECOND
-        suspects = {
+        suspects: dict[str, tuple[Lan, dict[str, int]]] = {
             links: (Lan(delay, 2 * spare), {}),
             f"{blocks} the delay ({place.delay_ms} ms)": (Lan(delay // 2, spare), {}),
         }

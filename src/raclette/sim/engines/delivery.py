@@ -163,7 +163,7 @@ class Delivery(ABC):
         validators = set(world.nodes[sender].engine.validators())
         voters = tuple(receiver for receiver in receivers if world.nodes[receiver].node_id in validators)
         others = tuple(receiver for receiver in receivers if world.nodes[receiver].node_id not in validators)
-        bare_size = len(world.nodes[sender].engine.encode(message)) + FRAME_OVERHEAD_BYTES
+        bare_size = len(world.nodes[sender].engine.encode(envelope.message)) + FRAME_OVERHEAD_BYTES
         sizes = ((voters, bare_size), (others, bare_size + world.registry.work.body_bytes(message.block)))
         return [(replace(envelope, size=size), group) for group, size in sizes if group]
 
