@@ -26,7 +26,6 @@ LIMITS = (
     "node.consensus.consensus_relay.STATEMENTS_MAX",
     "node.consensus.self_checks.SIGNATURES_MAX",
     "node.consensus.self_checks.VOTES_MAX",
-    "node.consensus.votes.PLACES_MAX",
     "node.decode_cache.GENERATION",
     "node.gate.CLAIMS_REMEMBERED",
     "protocols.hybrid.snail_archive.CACHED_MAX",
