@@ -220,3 +220,9 @@ def test_whole_node_catches_up_as_fast_as_its_best_peer_allows(sources, own, sec
 def test_drawn_catch_up_keeps_its_bounds(seed):
     protocol = ("pbft", "simplex", "hotstuff", "mysticeti")[seed % 4]
     assert play_download(draw_download(protocol, seed), "bursts").breaches == ()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [18, 21, 40, 42, 111, 181])
+def test_catch_up_keeps_its_bounds_with_far_peers_late_answers_and_load(seed):
+    assert play_download(draw_download("pbft", seed), "bursts").breaches == ()

@@ -54,7 +54,7 @@ from raclette.node.sync import (
     SyncLimits,
 )
 from raclette.node.sync.machine import AWAITED_MAX
-from raclette.node.sync.peers import ANSWER_TIME
+from raclette.node.sync.peers import ANSWER_TIME, ROUND_TRIP_MAX
 from raclette.node.sync.requests import MOVING_TIME_MAX
 from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.slow_links import SLOWEST_BYTES_PER_SECOND, time_to_carry
@@ -253,8 +253,13 @@ for that byte, and at most for {BUSY_SILENCE // SECOND} s. In the simulator, a l
 wait or travel for more than {BUSY_NS // MILLISECOND} ms. TLS shows arriving bytes only in records of 16 KiB, so a
 slow link may count as busy only after some seconds, and a request may be repeated meanwhile.
 
-Sync asks a peer for the bodies that it would send in {ANSWER_TIME // SECOND} s, judging by their gas and its last
-answer. It repeats a request only at an idle peer that would have answered twice by now; one of unknown speed gets it
+Sync takes a peer's quickest useful answer, up to {ROUND_TRIP_MAX // SECOND} s, as its *round trip*. That time counts
+neither as transfer nor towards a deadline, for headers as for bodies. Sync asks a peer for the bodies that it would
+transfer in {ANSWER_TIME // SECOND} s, judging by their gas and its last answer. It leaves out a peer whose round trip
+exceeds four answers of another by over a second. A peer that has been slow is asked for bodies again once it owes no
+answer, and a quick one ends its mark.
+
+Sync repeats a request only at a peer with room that would have answered twice by now; one of unknown speed gets it
 at the bound below. Answers share the receiver's link, which can starve a connection, so no request for bodies
 expires while any link is busy. A peer's speed is unknown until it has sent a body, so with fewer missing blocks than
 peers, a slow peer can hold one until that bound.

@@ -1,6 +1,7 @@
 """Catch-ups of the tactic `bursts`: a node fetches megabytes of blocks over links of very different speeds.
 
-The *need* is the time that the best honest peer alone would take to send the missing bodies. The invariant
+The *need* is the time that the best honest peer alone would take to send the missing blocks, with its round trips and
+the load that goes on meanwhile. The invariant
 `efficiency` requires that the node is level within `TIME_FACTOR` times the need plus `SLACK_NS`, and that it makes
 its peers send at most `BYTES_PERCENT` of the bodies plus one full answer. Each faulty peer may add `FAULTY_PEER_NS`.
 """
@@ -12,11 +13,12 @@ from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
 from raclette.lab.hunt.tactic import Schedule, Sink
 from raclette.ledgers.evm.planned_calls import Call
-from raclette.node.sync import ANSWER_BYTES_MAX
+from raclette.node.sync import ANSWER_BYTES_MAX, BODIES_PER_REQUEST_MAX, SyncLimits
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, MILLISECOND, SECOND
 from raclette.sim.config import SimConfig, Workload
+from raclette.sim.kernel import Kind
 from raclette.sim.models import NetworkSpec
 from raclette.sim.simulate import Simulation, view_of
 
@@ -25,6 +27,11 @@ _STREAM = 271
 _RECEIVER = bytes(19) + b"\xff"
 _TRANSACTION_BYTES_MAX = 120_000
 _CHAIN_BYTES = (3_000_000, 6_000_000)
+_BLOCKS_MAX = 4_000
+# A continuing load has a block at this interval, for at most so many blocks.
+_LOAD_INTERVAL_NS, _LOAD_BLOCKS = SECOND // 4, 240
+# What a block of the load takes on a link besides its data: header, certificate, announcements and statuses.
+_LOAD_BLOCK_BYTES = 2_000
 
 
 @dataclass(frozen=True)
@@ -32,18 +39,25 @@ class Source:
     """A peer with all blocks. While it competes for the node's link, it gets 1 / `handicap` of a fair share.
 
     Unless `answers` is -1, it answers only that many requests for bodies. If it then `feigns` a transfer, its link
-    stays busy; otherwise it is silent.
+    stays busy; otherwise it is silent. Its frames and the node's take `extra_ms` longer than the others'. Its answer
+    number `late_answer`, counting headers and bodies from 0, leaves `late_ms` late.
     """
 
     kbit_per_s: int
     handicap: int = 1
     answers: int = -1
     feigns: bool = False
+    extra_ms: int = 0
+    late_answer: int = 0
+    late_ms: int = 0
 
 
 @dataclass(frozen=True)
 class DownloadSchedule(Schedule):
-    """A node whose link carries `kbit_per_s` returns to `sources`, and lacks blocks with `sizes` bytes of data."""
+    """A node whose link carries `kbit_per_s` returns to `sources`, and lacks blocks with `sizes` bytes of data.
+
+    Unless `load_bytes` is 0, further blocks with so many bytes keep coming.
+    """
 
     protocol: str
     seed: int
@@ -51,6 +65,7 @@ class DownloadSchedule(Schedule):
     sizes: tuple[int, ...]
     kbit_per_s: int
     latency_ms: int = 15
+    load_bytes: int = 0
 
     @property
     def places(self) -> int:
@@ -73,8 +88,12 @@ class DownloadSchedule(Schedule):
     def check(self, path: str) -> None:
         if not self.honest or len(self.sources) > 16:
             raise ConfigError(f"{path}.sources: give up to 16, of which at least one answers every request")
-        if not 0 < len(self.sizes) <= 1_000 or not all(0 < size <= 1_000_000 for size in self.sizes):
-            raise ConfigError(f"{path}.sizes: give 1 to 1,000 sizes of 1 to 1,000,000 bytes")
+        if not 0 < len(self.sizes) <= _BLOCKS_MAX or not all(0 < size <= 1_000_000 for size in self.sizes):
+            raise ConfigError(f"{path}.sizes: give 1 to {_BLOCKS_MAX:,} sizes of 1 to 1,000,000 bytes")
+        if not 0 <= self.load_bytes <= _TRANSACTION_BYTES_MAX:
+            raise ConfigError(f"{path}.load_bytes: give 0 to {_TRANSACTION_BYTES_MAX:,}, not {self.load_bytes}")
+        if any(min(each.extra_ms, each.late_answer, each.late_ms) < 0 for each in self.sources):
+            raise ConfigError(f"{path}.sources: extra_ms, late_answer and late_ms must be at least 0")
         if min(self.kbit_per_s, self.latency_ms, *(min(each.kbit_per_s, each.handicap) for each in self.sources)) < 1:
             raise ConfigError(f"{path}: each rate, handicap and latency must be at least 1")
 
@@ -94,7 +113,49 @@ def draw_download(protocol: str, seed: int) -> DownloadSchedule:
     while sum(sizes) < total:
         sizes.append(random.choice(choices))
     own = random.choice((300, 600, 3_000, 20_000, 100_000))
-    return DownloadSchedule(protocol, seed, tuple(sources), tuple(sizes), own, random.choice((1, 15, 80)))
+    schedule = DownloadSchedule(protocol, seed, tuple(sources), tuple(sizes), own, random.choice((1, 15, 80)))
+    return _widened(schedule, random)
+
+
+def _widened(schedule: DownloadSchedule, random: Random) -> DownloadSchedule:
+    """Draw long round trips, late answers, a chain of small blocks and a continuing load, each in some of the seeds."""
+    distances = random.choice(((0,), (0,), (300,), (550,), (1_400,), (0, 550, 1_400)))  # one way, in ms
+    late_ms = random.choice((0, 0, 1_600, 3_000))
+    sources = [
+        replace(
+            each, extra_ms=random.choice(distances), late_answer=random.below(4), late_ms=random.choice((0, late_ms))
+        )
+        for each in schedule.sources
+    ]
+    if random.chance(1, 8):
+        faulty = [each for each in sources if each.answers >= 0]
+        sources = [*(each for each in sources if each.answers < 0)][:4] + faulty[:1]  # each executes all blocks
+        schedule = replace(schedule, sizes=(1,) * random.between(1_000, 2_500))
+    best = max((each for each in sources if each.answers < 0), key=lambda each: each.kbit_per_s)
+    # The load takes at most a twentieth of the best peer's link. Gossip brings a part of it several times.
+    kbit_per_s = min(schedule.kbit_per_s, best.kbit_per_s)
+    bytes_max = kbit_per_s * 125 * _LOAD_INTERVAL_NS // SECOND // 20 - _LOAD_BLOCK_BYTES
+    load_bytes = random.choice((0, 100, 32_000))
+    if not 0 < load_bytes <= bytes_max:
+        return replace(schedule, sources=tuple(sources))
+    # The validator comes first. With a slow uplink it would leave the other sources behind too.
+    sources.remove(best)
+    return replace(schedule, sources=(best, *sources), load_bytes=load_bytes)
+
+
+def _need_ns(schedule: DownloadSchedule, source: Source, blocks: int, chain_bytes: int) -> int:
+    """Return the time in which one source could bring the node level, with as many open requests as sync allows."""
+    round_trip_ns = 2 * (schedule.latency_ms + source.extra_ms) * MILLISECOND
+    at_once = SyncLimits().requests_per_peer
+
+    def sending_ns(count: int, size: int) -> int:
+        round_trips = max(-(-count // (at_once * BODIES_PER_REQUEST_MAX)), -(-size // (at_once * ANSWER_BYTES_MAX)))
+        return 8 * size * MILLISECOND // min(schedule.kbit_per_s, source.kbit_per_s) + round_trips * round_trip_ns
+
+    # A status and the first headers come before any body.
+    need_ns = 2 * round_trip_ns + source.late_ms * MILLISECOND + sending_ns(blocks, chain_bytes)
+    added = min(_LOAD_BLOCKS, need_ns // _LOAD_INTERVAL_NS) if schedule.load_bytes else 0
+    return need_ns + sending_ns(added, added * (schedule.load_bytes + _LOAD_BLOCK_BYTES))
 
 
 def _with_chain(schedule: DownloadSchedule, sink: Sink | None) -> Simulation:
@@ -102,6 +163,7 @@ def _with_chain(schedule: DownloadSchedule, sink: Sink | None) -> Simulation:
     step = _TRANSACTION_BYTES_MAX
     blocks = [[min(step, size - done) for done in range(0, size, step)] for size in schedule.sizes]
     calls = tuple(Call(0, _RECEIVER, bytes(size)) for block in blocks for size in block)
+    calls += (Call(0, _RECEIVER, bytes(schedule.load_bytes)),) * (_LOAD_BLOCKS if schedule.load_bytes else 0)
     config = SimConfig(
         protocol=schedule.protocol,
         ledger="evm",
@@ -122,7 +184,7 @@ def _with_chain(schedule: DownloadSchedule, sink: Sink | None) -> Simulation:
         # With the lowest nonce last, all become executable at once, and so share a block.
         for transaction in reversed([next(transactions) for _ in block]):
             world.submit(0, transaction)
-        world.run_until(world.kernel.now + SECOND // 4)
+        world.run_until(world.kernel.now + (SECOND // 4 if len(blocks) < 1_000 else SECOND // 100))
     world.run_until(world.kernel.now + 10 * SECOND)
     return simulation
 
@@ -132,37 +194,66 @@ def play_download(schedule: DownloadSchedule, tactic: str, sink: Sink | None = N
     simulation, late = _with_chain(schedule, sink), len(schedule.sources)
     world, network, send = simulation.world, simulation.world.network, simulation.world.network.send
     answer_sizes: list[list[int]] = [[] for _ in schedule.sources]
+    answer_counts = [0] * late
 
     def send_or_withhold(sender: int, receivers: list[int], lane: int, payload: bytes, kind: str) -> None:
-        if kind == "bodies" and receivers == [late]:
-            if len(answer_sizes[sender]) == (source := schedule.sources[sender]).answers:
+        if kind not in ("headers", "bodies") or receivers != [late]:
+            send(sender, receivers, lane, payload, kind)
+            return
+        source = schedule.sources[sender]
+        if kind == "bodies":
+            if len(answer_sizes[sender]) == source.answers:
                 if source.feigns:
                     network.keep_busy(sender, late, until=world.kernel.now + HOUR)
                 return
             answer_sizes[sender].append(len(payload))
-        send(sender, receivers, lane, payload, kind)
+        is_late = source.late_ms and answer_counts[sender] == source.late_answer
+        answer_counts[sender] += 1
+        if is_late:
+            due = world.kernel.now + source.late_ms * MILLISECOND
+            world.plan(due, Kind.FAULT, sender, 0, lambda _: send(sender, receivers, lane, payload, kind), None)
+        else:
+            send(sender, receivers, lane, payload, kind)
 
     network.send = send_or_withhold  # type: ignore[method-assign]
     for node, source in enumerate(schedule.sources):
         network.shape(node, late, 1_000 * source.kbit_per_s, 1_000 * schedule.kbit_per_s, source.handicap)
-    chain_bytes = sum(map(len, simulation.clients.raws))
-    best_kbit_per_s = min(schedule.kbit_per_s, max(source.kbit_per_s for source in schedule.honest))
-    need_ns = 8 * chain_bytes * MILLISECOND // best_kbit_per_s
+        for sender, receiver in ((node, late), (late, node)):
+            network.slow(sender, receiver, source.extra_ms * MILLISECOND)
+    chain = view_of(world.hosts[0])
+    height, start = chain.head.number, world.kernel.now
+    transactions = simulation.clients.transactions
+    missed = transactions[: len(transactions) - (_LOAD_BLOCKS if schedule.load_bytes else 0)]
+    load, problems = list(transactions[len(missed) :]), []
+    if simulation.clients.waiting > len(load):
+        problems.append(
+            f"{simulation.clients.waiting - len(load)} transactions of the chain to fetch were never executed"
+        )
+    body_bytes = sum(len(transaction.raw) for transaction in missed)
+    header_bytes = height * (len(chain.head.encoded) + len(chain.certificate(chain.head.hash) or b""))
+    need_ns = min(_need_ns(schedule, source, height, body_bytes + header_bytes) for source in schedule.honest)
     allowed_ns = TIME_FACTOR * need_ns + SLACK_NS + (late - len(schedule.honest)) * FAULTY_PEER_NS
-    height, start = view_of(world.hosts[0]).head.number, world.kernel.now
-    world.restart(late)
-    while view_of(world.hosts[late]).head.number < height and world.kernel.now < start + 20 * allowed_ns:
-        world.run_until(world.kernel.now + SECOND // 10)
+    # Under load, a node is level if it lacks only the blocks of the time that gossip takes to offer and send one.
+    gossip_ns = SECOND + 3 * (schedule.latency_ms + max(each.extra_ms for each in schedule.honest)) * MILLISECOND
+    lag_max = gossip_ns // _LOAD_INTERVAL_NS
 
-    elapsed_ns, sent, problems = world.kernel.now - start, sum(map(sum, answer_sizes)), []
-    if simulation.clients.waiting:
-        problems.append(f"{simulation.clients.waiting} transactions of the chain to fetch were never executed")
+    world.restart(late)
+    while view_of(world.hosts[late]).head.number < max(height, chain.head.number - lag_max):
+        if world.kernel.now >= start + 20 * allowed_ns:
+            break
+        if load:
+            body_bytes += len(load[0].raw)
+            world.submit(0, load.pop(0))
+        world.run_until(world.kernel.now + _LOAD_INTERVAL_NS)
+
+    elapsed_ns, sent = world.kernel.now - start, sum(map(sum, answer_sizes))
     if elapsed_ns > allowed_ns:
         problems.append(f"catching up took {elapsed_ns / SECOND:.1f} s; the best peer needs {need_ns / SECOND:.1f} s")
-    if sent > chain_bytes * BYTES_PERCENT // 100 + ANSWER_BYTES_MAX:
-        problems.append(f"peers have sent {sent:,} bytes for bodies of {chain_bytes:,}")
+    if sent > body_bytes * BYTES_PERCENT // 100 + ANSWER_BYTES_MAX:
+        problems.append(f"peers have sent {sent:,} bytes for bodies of {body_bytes:,}")
     report = simulation.report()
     breaches = [Breach(each["checker"], each["detail"], each["time_ms"] * MILLISECOND) for each in report.violations]
     breaches += [Breach("efficiency", problem, world.kernel.now) for problem in problems]
     happened = {"blocks": height, "events": report.events, "catch-up-ms": elapsed_ns // MILLISECOND, "bytes-sent": sent}
+    happened["allowed-ms"] = allowed_ns // MILLISECOND
     return Outcome(schedule.seed, tactic, tuple(breaches), happened, report.digest)

@@ -166,7 +166,8 @@ class DownloadScheduler:
     def start_deferred(self, now: int, *, timer_fired: bool = False) -> None:
         """Start deferred fetches if there is room and their peer is not backed off.
 
-        If `DEFERRED_TIMER` has fired, the first fetch starts regardless of both conditions.
+        If `DEFERRED_TIMER` has fired, the first fetch starts regardless of both conditions, unless its peer serves one
+        already: on a slow link, fetches would queue up without end.
         """
         if timer_fired:
             self._deferred_timer_runs = False
@@ -175,6 +176,8 @@ class DownloadScheduler:
                 break
             if self._is_stored_or_queued(block_hash):
                 del self.deferred[block_hash]
+            elif timer_fired and any(download.peer == peer for download in self.fetches.values()):
+                continue
             elif timer_fired or not self._is_backed_off(now, peer):
                 del self.deferred[block_hash]
                 self._start_fetch(now, peer, block_hash)

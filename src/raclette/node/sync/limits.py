@@ -20,7 +20,8 @@ With the defaults, an unanswered request has this timeline:
 - Otherwise the request expires after 4 s (`deadline`), and its peer *rests*: gets no new work (`backoff_first`).
 - Both clocks stop for up to 30 s (`unheard_ticks`) while the answer may be on its way: the peer's link is busy, or its
   messages wait for this node to verify them. A busy link delays expiry further, up to `requests.MOVING_TIME_MAX`.
-- For bodies, the faster peer must be idle and would have answered twice by now. Then a busy link is no excuse.
+- Neither clock counts the peer's *round trip*, the time of its quickest useful answer.
+- For bodies, the faster peer must have room and would have answered twice by now. Then a busy link is no excuse.
 """
 
 from dataclasses import dataclass
@@ -42,16 +43,16 @@ class SyncLimits:
     patience_max: int = 8
     # Ticks until a faster peer is asked. Few, since one missing body holds up the import of all later blocks.
     overtake_ticks: int = 2
-    # A peer that has kept a request waiting for `overtake_ticks` is the last choice for this long. Despite the name,
-    # the peer does not rest, and the field `slow` plays no part.
+    # A peer that has kept a request waiting for `overtake_ticks` is the last choice for this long, or until it
+    # answers quickly. Despite the name, the peer does not rest.
     slow_rest: Nanoseconds = 2 * MINUTE
     # Bounds two waits, which a peer could otherwise prolong for ever by flooding us or by sending slowly: (1) the ticks
     # for which a request's clocks stop, see the timeline above; (2) the ticks for which sync puts off requesting a body
     # that is already arriving outside sync. If too low, an overloaded node blames honest peers.
     unheard_ticks: int = 60
-    # An answer with headers is slow if we handle it more than this long after the request. Requests to that peer then
-    # stop growing towards `headers_per_request`, and another peer may take over the main download. No request for
-    # bodies is taken from a busy link sooner.
+    # An answer is slow if it takes this much longer than its peer's round trip. Requests for headers to that peer then
+    # stop growing towards `headers_per_request`, and another peer may take over the main download. No request is taken
+    # from a busy link sooner.
     slow: Nanoseconds = 1 * SECOND
     # A peer's rest after a failure, such as an expired request. Each further failure in a row doubles the rest.
     backoff_first: Nanoseconds = 1 * SECOND

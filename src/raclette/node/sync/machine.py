@@ -37,7 +37,7 @@ from raclette.node.sync.effects import Ask, Import, Penalise
 from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, Bodies, GetBodies, Headers
-from raclette.node.sync.peers import SyncPeer
+from raclette.node.sync.peers import ROUND_TRIP_MAX, SyncPeer
 from raclette.node.sync.queue import BlockQueue, State, Wanted, as_block
 from raclette.node.sync.requests import TICK_TIMER, Effects, Request, Requests
 from raclette.node.view import SyncProgress
@@ -257,7 +257,7 @@ class Sync:
         except PeerFault as fault:
             self._punish(now, peer, fault.reason)
             return self._finish_event(now)
-        quickly = now - request.asked <= self.limits.slow
+        quickly = self._peers[peer].note_answer(now - request.asked, self.limits)
         self._peers[peer].adapt_header_batch(len(answer.items), quickly=quickly)
         # `accept` has left two lists in the download: `proven` has stored blocks with their newly received
         # certificates, and `queued` the headers that it has added to the queue.
@@ -345,6 +345,7 @@ class Sync:
             for left in filter(None, map(self._queue.get, missing)):
                 left.refused.pop(peer, None)
         if delivered:
+            sync_peer.note_answer(now - request.asked, self.limits)
             sync_peer.note_bodies(sum(request.hashes.values()) - sum(missing.values()), now - request.asked)
         elif any(self._must_have(peer, wanted) for wanted in map(self._queue.get, missing) if wanted is not None):
             mark("no-bodies")
@@ -471,7 +472,10 @@ class Sync:
     def _body_peer(self, now: int, wanted: Wanted) -> bytes | None:
         """Return the least busy, then fastest, peer that may have the body; a slow one only if no other is left."""
         candidates = self._body_sources(now, wanted)
-        quick = [peer for peer in candidates if self._peers[peer].slow_until <= now]
+        quick = [peer for peer in candidates if not self._peers[peer].is_shunned(now)]
+        # A far peer would only hold up the import, if another sends all the bodies ahead in less than its round trip.
+        best_ns = min((self._peers[peer].answer_ns or ROUND_TRIP_MAX for peer in quick), default=0)
+        quick = [peer for peer in quick if self._peers[peer].round_trip <= self.limits.slow + 4 * best_ns]
         # REP-6: once a peer has refused the body, prefer the `source`, which sent the header. Otherwise each other peer
         # in turn could delay the block by an empty answer. But do not wait for a source that is not quick to answer.
         if wanted.refused and wanted.source in quick and not self._peers[wanted.source].awaits_slow_answer:
@@ -497,21 +501,24 @@ class Sync:
     def _has_faster(self, now: int, request: Request, unheard: Container[bytes]) -> bool:
         """Return whether another peer, which was not slow recently, should get this request.
 
-        For bodies it must be idle, and so fast that it would have answered twice by now.
+        It must have room, and be so fast that it would have answered twice by now. Long overdue headers go to any.
         """
-        has_waited = request.waited >= self.limits.overtake_ticks
+        age, has_waited = now - request.asked, request.waited >= self.limits.overtake_ticks
+        is_late = age >= self.limits.slow + self._peers[request.peer].round_trip and request.peer not in unheard
         if request.download is not None:
-            peers = self._downloads.candidate_peers(now, request.download) if has_waited else []
-            return any(self._peers[peer].slow_until <= now for peer in peers)
+            peers = map(self._peers.__getitem__, self._downloads.candidate_peers(now, request.download))
+            others = [peer for peer in peers if peer.slow_until <= now and peer is not self._peers[request.peer]]
+            is_late = is_late and not request.download.target
+            return any(has_waited or (is_late and not one.requests and age > 2 * one.round_trip) for one in others)
         awaited = [one for one in map(self._queue.get, request.hashes) if one is not None and one.state is State.ASKED]
-        age, gas = now - request.asked, sum(request.hashes.values())
-        if not awaited or not (has_waited or (age >= self.limits.slow and request.peer not in unheard)):
+        if not awaited or not (has_waited or is_late):
             return False
-        sources = (self._peers[peer] for peer in self._body_sources(now, awaited[0]))
-        idle = [source for source in sources if not source.requests and source.slow_until <= now]
+        gas = sum(request.hashes.values())
+        sources = (self._peers[peer] for peer in self._body_sources(now, awaited[0]) if peer != request.peer)
+        idle = [source for source in sources if source.has_room(self.limits) and not source.is_shunned(now)]
         if has_waited:  # gas is no longer trusted as a size, and a peer of unknown speed gets its chance
             return any(age > 2 * (peer.answer_ns or 0) for peer in idle)
-        return any(peer.answer_ns and age > 2 * peer.answer_ns * max(1, gas // peer.answer_gas) for peer in idle)
+        return any(peer.answer_ns and age > 2 * peer.time_for(gas) for peer in idle)
 
     def _next_round(self, now: int, wanted: Wanted) -> bool:
         """Start a new *round*, in which each peer is asked for the body once; or drop the block after too many rounds.

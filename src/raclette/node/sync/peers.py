@@ -10,7 +10,8 @@ our head. A peer can lose standing in five ways, several at once:
 
 - Backed off (`backoff_end`): after a timeout or a bad answer, it gets no new work for a while.
 - Postponed (`main_download_from`): after barren answers or an unfulfilled download, it gets no main one for a while.
-- Slow (`slow_until`): after a request has waited long, other peers are preferred.
+- Slow (`slow_until`): after a request has waited long, other peers are preferred. It still gets requests for
+  bodies once it owes no late answer, and a quick answer ends the mark.
 - Doubted (`doubted`): one claim is hidden, so that it starts no download. Time or a different claim ends this.
 - Refuted (`is_refuted`): its claims still start downloads, but sync's `is_unrefuted` warns the node against them.
   Only new headers end this, since waiting or changing its claim costs a liar nothing.
@@ -28,6 +29,8 @@ from raclette.primitives.units import SECOND
 GAS_BATCH_MIN = 500_000
 # The time that an answer with bodies should take, and the most by which a request exceeds the peer's last answer.
 ANSWER_TIME, GROWTH_MAX = 2 * SECOND, 4
+# The longest round trip that is allowed for. The rest of an answer's time counts as transfer.
+ROUND_TRIP_MAX = 4 * SECOND
 # The initial and the smallest batch of headers. Verifying one header's certificate takes about half a millisecond.
 HEADERS_FIRST = 128
 HEADERS_MIN = 16
@@ -67,7 +70,9 @@ class SyncPeer:
         "owed",
         "patience",
         "paused_until",
+        "previous_speed",
         "requests",
+        "round_trip",
         "slow_until",
         "unfulfilled_downloads",
         "weight",
@@ -108,6 +113,10 @@ class SyncPeer:
         # The gas of its last answer with bodies, and the time that this took; None if its speed is unknown.
         self.answer_gas = GAS_BATCH_MIN
         self.answer_ns: int | None = None
+        # `answer_gas` and `transfer_ns` of the answer before, since a single late answer says little about the peer.
+        self.previous_speed: tuple[int, int] | None = None
+        # The time of its quickest useful answer, which no request can undercut however small; 0 before the first.
+        self.round_trip = 0
         # Headers asked for at once: more while answers come whole and in time, fewer when they do not.
         self.header_batch = HEADERS_FIRST
         # Multiple of the normal deadline that an answer may take: above 1 for a peer that has answered late.
@@ -138,7 +147,30 @@ class SyncPeer:
     @property
     def awaits_slow_answer(self) -> bool:
         """Whether a request for bodies is open, and no quick answer came before it."""
-        return self.body_requests > 0 and (self.answer_ns is None or self.answer_ns > ANSWER_TIME)
+        if not self.body_requests or self.answer_ns is None:
+            return self.body_requests > 0
+        return self.answer_ns > ANSWER_TIME and self.transfer_ns >= ANSWER_TIME // 2
+
+    @property
+    def transfer_ns(self) -> int:
+        """The time of its last answer with bodies, apart from the round trip.
+
+        The quickest answer so far may have been all transfer or none. It counts so that the next request can double.
+        """
+        answer_ns = self.answer_ns or 0
+        return answer_ns - self.round_trip if answer_ns > self.round_trip else min(answer_ns, ANSWER_TIME // 2)
+
+    def is_shunned(self, now: int) -> bool:
+        """Return whether the peer is slow and owes a late answer, so that it gets bodies only as the last choice."""
+        return self.slow_until > now and self.owed > self.requests
+
+    def note_answer(self, elapsed_ns: int, limits: SyncLimits) -> bool:
+        """Time a useful answer; return whether it was *quick* apart from the round trip, which ends a mark as slow."""
+        self.round_trip = min(self.round_trip or ROUND_TRIP_MAX, max(elapsed_ns, 1))
+        is_quick = elapsed_ns - self.round_trip <= limits.slow
+        if is_quick and self.owed <= self.requests:
+            self.slow_until = 0
+        return is_quick
 
     def may_have(self, number: int) -> bool:
         """Return whether the peer claims to have reached this block, and not to have pruned it."""
@@ -240,14 +272,25 @@ class SyncPeer:
             self.header_batch = min(2 * self.header_batch, HEADERS_PER_REQUEST_MAX)
 
     def note_bodies(self, gas: int, elapsed_ns: int) -> None:
-        """Measure the peer's speed by an answer with bodies. Once it owes nothing, that replaces its mark as slow."""
+        """Measure the peer's speed by an answer with bodies."""
+        self.previous_speed = None if self.answer_ns is None else (self.answer_gas, self.transfer_ns)
         self.answer_gas, self.answer_ns = max(gas, GAS_BATCH_MIN), max(elapsed_ns, 1)
-        self.slow_until = self.slow_until if self.owed else 0
         self.delivered()
+
+    def time_for(self, gas: int) -> int:
+        """Estimate the time in which the peer would send these bodies, by the better of its last two answers."""
+        speeds = filter(None, ((self.answer_gas, self.transfer_ns), self.previous_speed))
+        return self.round_trip + min(transfer_ns * max(1, gas // sent) for sent, transfer_ns in speeds)
+
+    def has_room(self, limits: SyncLimits) -> bool:
+        """Return whether the peer is idle, or busy only with answers that take little of a link, as under load."""
+        is_light = self.answer_ns is not None and self.transfer_ns < limits.tick and not self.is_busy(limits)
+        return is_light or not self.requests
 
     @property
     def gas_batch(self) -> int:
-        """The gas of the bodies to request at once: what the peer would send in `ANSWER_TIME`."""
+        """The gas of the bodies to request at once: what the peer would transfer in `ANSWER_TIME`."""
         if self.answer_ns is None:
             return GAS_BATCH_MIN
-        return max(GAS_BATCH_MIN, min(GROWTH_MAX * self.answer_gas, self.answer_gas * ANSWER_TIME // self.answer_ns))
+        in_time = self.answer_gas * ANSWER_TIME // self.transfer_ns
+        return max(GAS_BATCH_MIN, min(GROWTH_MAX * self.answer_gas, in_time))

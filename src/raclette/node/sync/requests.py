@@ -119,6 +119,9 @@ class Requests:
         self._open[number] = Request(
             peer, download, hashes, locator, now, state.patience, state.patience * ticks + 1, self._limits.unheard_ticks
         )
+        # The round trip counts towards neither the deadline nor overtaking.
+        self._open[number].ticks += (in_transit := state.round_trip // self._limits.tick)
+        self._open[number].waited = -in_transit
         state.requests += 1  # counts only open requests, while `owed` also counts closed but unanswered ones
         state.body_requests += bool(hashes)
         state.owed += 1

@@ -31,6 +31,8 @@ from raclette.node.sync.requests import TICK_TIMER, Request
 
 def check_requests(node: SyncingNode, turn: Turn) -> Iterator[str]:
     """Yield what is wrong with the turn's requests, deadlines and fetches."""
+    for peer, ask in turn.sent_requests:
+        node.ticks_in_transit[ask.request] = node.sync._peers[peer].round_trip // node.sync.limits.tick
     # Giving up blocks is sync's last step in a call. It alters the queue, so that call's requests cannot be checked.
     checkable_asks = () if turn.given_up else turn.sent_requests
     for peer, ask in checkable_asks:
@@ -129,11 +131,11 @@ def _check_deadline(node: SyncingNode, turn: Turn, request_id: int, request: Req
         node.ticks[-request_id] += 1
     else:
         node.ticks[request_id] += 1
-    ticks = node.ticks[request_id]
+    ticks = node.ticks[request_id] - node.ticks_in_transit[request_id]
     # `patience` multiplies the deadline for a peer that has answered late before.
     has_expired = ticks > request.patience * (limits.deadline // limits.tick)
     is_slow = ticks >= limits.overtake_ticks
-    is_old = request.hashes and node.now - request.asked >= limits.slow and peer not in turn.backlogged_peers
+    is_old = node.now - request.asked >= limits.slow and peer not in turn.backlogged_peers
     is_marked_expired = request.late and not request.overtaken
     if has_expired != is_marked_expired or (request.overtaken and not (is_slow or is_old)):
         yield f"after {ticks} ticks the request to {peer!r} {'is' if request.late else 'is not'} late"
@@ -149,7 +151,7 @@ def _check_deadline(node: SyncingNode, turn: Turn, request_id: int, request: Req
         others = _alternative_peers(node, turn, request)
         if others is None:
             return
-        if request.hashes:  # bodies go only to an idle peer; `body_downloads` checks that they do not go too soon
+        if request.hashes:  # bodies go only to a peer with room; `body_downloads` checks that they do not go too soon
             is_awaited = all(
                 getattr(turn.queue_before.get(each), "state", None) is State.ASKED for each in request.hashes
             )
@@ -157,10 +159,11 @@ def _check_deadline(node: SyncingNode, turn: Turn, request_id: int, request: Req
                 other
                 for other in others
                 if is_awaited
-                and not (state := node.sync._peers[other]).requests
+                and (state := node.sync._peers[other]).has_room(limits)
                 and node.now - request.asked > 2 * (state.answer_ns or 0)
             ]
-        has_faster_peer = any(not node.is_slow(other) for other in others if other != peer)
+        is_avoided = node.is_shunned if request.hashes else node.is_slow
+        has_faster_peer = any(not is_avoided(other) for other in others if other != peer)
         if request.overtaken != has_faster_peer:
             yield f"after {ticks} ticks {peer!r} is overtaken without a faster peer, or the reverse"
 
@@ -177,7 +180,7 @@ def _alternative_peers(node: SyncingNode, turn: Turn, request: Request) -> list[
     # The request is for bodies, for the main download, or for a fetch. `ready_peers` takes each candidate with the
     # earliest time at which it may be asked.
     if download is None:
-        return [] if first_block is None else node.ready_peers(node.body_holders(first_block))
+        return [] if first_block is None else [p for p, at in node.body_holders(first_block).items() if at <= node.now]
     if not download.target:
         return node.ready_peers(node.peers_ahead())
     return node.ready_peers({peer: state.backoff_end for peer, state in peers.items() if peer not in download.tried})
@@ -219,7 +222,13 @@ def _check_fetches(node: SyncingNode, turn: Turn) -> Iterator[str]:
             )
             if len(download.tried) < limits.fetch_peers_max and any(untried):
                 yield "a fetch is given up although another peer could be asked"
-    still_needed = [target for target in turn.deferred_before if not _is_stored_or_queued(node, target)]
+    # A peer that serves a fetch already gets no second one by the timer.
+    serving = {download.peer for download in turn.fetches_before.values()}
+    still_needed = [
+        target
+        for target, owner in turn.deferred_before.items()
+        if owner not in serving and not _is_stored_or_queued(node, target)
+    ]
     if turn.event == DEFERRED_TIMER and still_needed and all(target in downloads.deferred for target in still_needed):
         yield "no deferred fetch starts after the pause"
     # The engine has asked for `turn.block_hash`, which `turn.peer` named. Check only if no owner has disconnected.

@@ -46,6 +46,8 @@ class SyncingNode:
     # Sync measures deadlines in ticks of a periodic timer. `ticks[id]` counts those charged to the request `id`, which
     # is positive; `ticks[-id]` those forgiven because the peer's messages were waiting in the node's input queue.
     ticks: Counter[int] = field(default_factory=Counter)
+    # By request id: the ticks that the peer's round trip took when the request was sent. They do not count either.
+    ticks_in_transit: dict[int, int] = field(default_factory=dict)
     # The greatest height that an answer has proven final since the last reset.
     proven: int = 0
     # Hash of an invalid block -> when its import failed.
@@ -102,13 +104,24 @@ class SyncingNode:
 
     def peers_to_ask(self, wanted: Wanted) -> list[bytes]:
         """Return the peers to ask for the body: after a refusal only its source, if that is ready and quick."""
-        ready = self.ready_peers(self.body_holders(wanted))
-        is_source_next = wanted.refused and wanted.source in ready and not self.is_slow(wanted.source)
-        return [wanted.source] if is_source_next and not self._owes_slow_answer(wanted.source) else ready
+        ready = [peer for peer, at in self.body_holders(wanted).items() if at <= self.now]
+        quick = [peer for peer in ready if not self.is_shunned(peer)]
+        is_source_next = wanted.refused and wanted.source in quick and not self._is_far(wanted.source)
+        return [wanted.source] if is_source_next and not self._owes_slow_answer(wanted.source) else quick or ready
+
+    def is_shunned(self, peer: bytes) -> bool:
+        """Return whether the peer is slow, and has not answered a request that sync has given up."""
+        return self.is_slow(peer) and self.sync._peers[peer].owed > self.sync._peers[peer].requests
+
+    def _is_far(self, peer: bytes) -> bool:
+        return self.sync._peers[peer].round_trip > self.sync.limits.slow
 
     def _owes_slow_answer(self, peer: bytes, sent: int = 0) -> bool:
         peer_state = self.sync._peers[peer]
-        return peer_state.body_requests > min(sent, 1) and not 0 < (peer_state.answer_ns or 0) <= ANSWER_TIME
+        if peer_state.answer_ns is None:
+            return peer_state.body_requests > min(sent, 1)
+        was_slow = peer_state.answer_ns > ANSWER_TIME and peer_state.transfer_ns >= ANSWER_TIME // 2
+        return was_slow and peer_state.body_requests > min(sent, 1)
 
     def is_slow(self, peer: bytes) -> bool:
         """Return whether the peer has recently kept the node waiting."""
