@@ -10,9 +10,9 @@ from collections.abc import AsyncIterator
 
 from raclette.node.host import Notice
 
-# The most notices queued for one subscriber. Subscribers normally read far faster than blocks arrive. One that falls
-# this far behind loses the oldest notices, which `Subscription.lost` counts.
-NOTICES_MAX = 1_024
+# The most notices queued for one subscriber: a few batches of transactions. One that falls further behind loses the
+# oldest, which `Subscription.lost` counts. A reader that passes notices on must then end its stream.
+NOTICES_MAX = 4_096
 
 
 class Subscription:

@@ -18,7 +18,10 @@ if TYPE_CHECKING:  # a development chain loads no protocol
 
 
 class NoticeStream(Protocol):
-    """A stream of the notices that the host publishes between the stream's creation and `close`."""
+    """A stream of the notices that the host publishes between the stream's creation and `close`.
+
+    A stream that can drop notices counts them in an attribute `lost`.
+    """
 
     def __aiter__(self) -> AsyncIterator[Notice]: ...
 

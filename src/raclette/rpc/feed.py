@@ -9,6 +9,8 @@ kind of subscription (unrelated to the topics of an EVM log). The topics have th
 
 The feed shares the event loop with consensus, so it runs within RPC's CPU budget and yields with `asyncio.sleep(0)`
 after each *turn*, a short stretch of work. Subscribers may come and go at every yield.
+
+No subscriber skips a notification: if the feed loses one, it tells those of its topics, which end their streams.
 """
 
 import asyncio
@@ -31,6 +33,9 @@ log = logging.getLogger("raclette.rpc")
 # Called with the JSON of the notification's result; must not block.
 Deliver = Callable[[bytes], None]
 
+# Called instead of `Deliver`, once, if the subscriber would miss a notification. It is then no longer subscribed.
+OnLoss = Callable[[], None]
+
 # The budget (`LoopTimeBudget.run`) charges CPU time to a client. This is the feed's name as such a client.
 FEED = "feed"
 # Deliveries between two yields: less than a millisecond's work.
@@ -45,6 +50,10 @@ PENDING_HASHES = "newPendingTransactions"
 PENDING_FULL = "newPendingTransactions, full"
 LOGS = "logs"
 SYNCING = "syncing"
+_TOPICS_OF: dict[type, tuple[str, ...]] = {
+    NewHead: (NEW_HEADS, WHOLE_HEADS, LOGS),
+    Accepted: (PENDING_HASHES, PENDING_FULL),
+}
 # Seconds between two checks of the sync state.
 SYNCING_POLL_S = 1.0
 # Delay of the first sync notification in seconds: some clients poll for their subscription id every 10 ms and drop
@@ -67,27 +76,33 @@ class Feed:
             LOGS: {},
             SYNCING: {},
         }
+        self._on_loss: dict[str, OnLoss] = {}  # by subscription id
         # The filters of the LOGS subscribers; finds the subscription ids for a log. False while it is empty.
         self._log_filters = LogIndex()
         # For each type of notice, its open stream and the task that reads it.
         self._streams: dict[type, tuple[NoticeStream, asyncio.Task[None]]] = {}
         self._sync_poller: asyncio.Task[None] | None = None
 
-    def add(self, topic: str, subscription: str, deliver: Deliver) -> None:
+    def add(self, topic: str, subscription: str, deliver: Deliver, on_loss: OnLoss | None = None) -> None:
         """Deliver `topic` from now on; for LOGS, use `add_logs`. Sync subscribers also get the current state."""
         self._subscribers[topic][subscription] = deliver
+        if on_loss is not None:
+            self._on_loss[subscription] = on_loss
         if topic == SYNCING:
             asyncio.get_running_loop().call_later(SYNCING_FIRST_S, self._send_first_sync_state, subscription)
         self._update_sources()
 
-    def add_logs(self, wanted: LogCriteria, subscription: str, deliver: Deliver, client: str = "") -> None:
+    def add_logs(
+        self, wanted: LogCriteria, subscription: str, deliver: Deliver, client: str = "", on_loss: OnLoss | None = None
+    ) -> None:
         """Deliver matching logs from now on. Raises RpcError if the filters of `client`, or of all, grow too large."""
         self._log_filters.add(subscription, client, wanted)
-        self.add(LOGS, subscription, deliver)
+        self.add(LOGS, subscription, deliver, on_loss)
 
     def remove(self, subscription: str) -> None:
         """End a subscription."""
         self._log_filters.remove(subscription)
+        self._on_loss.pop(subscription, None)
         for subscribers in self._subscribers.values():
             subscribers.pop(subscription, None)
         self._update_sources()
@@ -102,9 +117,8 @@ class Feed:
 
     def _update_sources(self) -> None:
         """Start or stop the notice streams and the polling of the sync state, so that only subscribed ones run."""
-        pending = self._subscribers[PENDING_HASHES] or self._subscribers[PENDING_FULL]
-        heads = self._subscribers[NEW_HEADS] or self._subscribers[WHOLE_HEADS] or self._subscribers[LOGS]
-        for kind, is_needed in ((NewHead, bool(heads)), (Accepted, bool(pending))):
+        for kind, topics in _TOPICS_OF.items():
+            is_needed = any(self._subscribers[topic] for topic in topics)
             if is_needed and kind not in self._streams:
                 stream = self._backend.subscribe(kind)
                 self._streams[kind] = stream, asyncio.get_running_loop().create_task(self._run(stream))
@@ -139,13 +153,23 @@ class Feed:
                 await self._loop_budget.run(FEED, self._deliver(SYNCING, current))
 
     async def _run(self, stream: NoticeStream) -> None:
+        lost = 0
         async for notice in stream:
+            if lost < (lost := getattr(stream, "lost", 0)):
+                self._report_loss(*_TOPICS_OF[type(notice)])
             try:
                 # Take turns with requests, but skip the extra delay that RPC work gets under load: the stream drops
                 # notices if its reader falls behind.
                 await self._loop_budget.run(FEED, self._publish(notice), is_throttled=False)
             except Exception:  # e.g. from a custom ledger; continue with the next notice
                 log.exception("failed to notify subscribers of %s", type(notice).__name__)
+                self._report_loss(*_TOPICS_OF[type(notice)])
+
+    def _report_loss(self, *topics: str) -> None:
+        """End the subscriptions of these topics that have asked to hear of a loss."""
+        for subscription in [each for topic in topics for each in self._subscribers[topic] if each in self._on_loss]:
+            self._on_loss[subscription]()
+            self.remove(subscription)
 
     async def _publish(self, notice: Notice) -> None:
         if isinstance(notice, NewHead):
@@ -171,7 +195,9 @@ class Feed:
         may_match = header.logs_bloom != ZERO_BLOOM and self._log_filters.may_be_in(header.logs_bloom)
         block = view.block(header.hash) if may_match else None
         receipts = None if block is None else view.receipts(header.hash)
-        if block is None or receipts is None:  # the bloom filter rules out a match, or the node lacks the data
+        if block is None or receipts is None:
+            if may_match:  # the node has pruned the block meanwhile
+                self._report_loss(LOGS)
             return
         log_index = 0  # counts across the whole block
         for tx_index, receipt in enumerate(receipts):

@@ -18,6 +18,7 @@ from typing import Any, Protocol
 import orjson
 
 from raclette.chain.header import ZERO_BLOOM, Header
+from raclette.node.block_reads import require_kept
 from raclette.node.view import NodeView
 from raclette.rpc.config import FILTERS_MAX
 from raclette.rpc.errors import LIMIT_EXCEEDED, RpcError, server_error
@@ -31,7 +32,7 @@ from raclette.rpc.table import Context
 IDLE_S = 300.0
 # On a full server, a client's new filter may replace one of its own that was not polled for this many seconds.
 FORGOTTEN_S = 60.0
-# Pending transaction hashes kept between two polls; beyond that, the oldest are lost.
+# Pending transaction hashes kept between two polls; beyond that, the filter fails.
 PENDING_KEPT_MAX = 10_000
 
 
@@ -63,6 +64,8 @@ class _Position:
         If the `with` block raises an exception, the position is restored, so the next poll reports the same blocks.
         Consume the added blocks inside the `with` block: iterating over them records those that have logs.
         """
+        if view.canonical(unreported := self._reported[-1].number + 1) is None:
+            require_kept(view.first, unreported, view.head.number)  # never skip headers that were pruned meanwhile
         before, self._reported = self._reported, _recent_headers(view)
         # Walk back along the reported branch until `cursor` is a canonical block: the common ancestor. When our
         # own headers run out, ask the node for the parent, which is None if it has been deleted.
@@ -132,17 +135,31 @@ class LogFilter:
             for header in filter(self.what.has, removed):
                 await findings.add(header, removed=True)
             for header in filter(self.what.has, added):
+                if header.logs_bloom != ZERO_BLOOM:
+                    require_kept(context.view.first, header.number, header.number)
                 await findings.add(header)
         return findings.logs
 
 
 class PendingFilter:
-    """Hashes of transactions that have entered the mempool. `Filters.add` subscribes `hashes` to them."""
+    """Hashes of transactions that have entered the mempool. `Filters.add` subscribes `add` and `fail` to the feed."""
 
     def __init__(self) -> None:
         self.hashes: deque[bytes] = deque(maxlen=PENDING_KEPT_MAX)
+        self._has_failed = False
+
+    def add(self, encoded_hash: bytes) -> None:
+        """Keep a hash for the next poll."""
+        self._has_failed |= len(self.hashes) == self.hashes.maxlen
+        self.hashes.append(encoded_hash)
+
+    def fail(self) -> None:
+        """Make every later poll fail, since a hash is lost."""
+        self._has_failed = True
 
     async def changes(self, context: Context) -> list[Any]:
+        if self._has_failed:
+            raise server_error("the filter has lost transactions; install a new one, and poll it more often")
         hashes = list(map(orjson.Fragment, self.hashes))  # the feed delivers them as encoded JSON
         self.hashes.clear()
         return hashes
@@ -182,7 +199,7 @@ class Filters:
         filter_id = hex(secrets.randbits(128))
         self._filters[filter_id], self._clients[filter_id] = new, client
         if isinstance(new, PendingFilter):
-            self._feed.add(PENDING_HASHES, filter_id, new.hashes.append)
+            self._feed.add(PENDING_HASHES, filter_id, new.add, new.fail)
         self._start_idle_timer(filter_id)
         return filter_id
 

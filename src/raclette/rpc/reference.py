@@ -26,6 +26,7 @@ from raclette.rpc.errors import (
     SERVER_ERROR,
     TIMED_OUT,
 )
+from raclette.rpc.filters import PENDING_KEPT_MAX
 from raclette.rpc.http.bounded_protocols import PING_S
 from raclette.rpc.http.load_throttle import CHANGES_PER_S, LONG_S, PARTS
 from raclette.rpc.methods import method_table
@@ -130,6 +131,11 @@ A slower client is given up when it has fallen behind
 that rate by the limit of silence: at half the rate, after twice the limit. Headers must arrive within the limit.
 What a proxy has buffered counts as read, and on Windows also what the system has. The node's pong waits
 behind what is under way, so a WebSocket client that sends pings may need a longer timeout on a slow link.
+
+A subscription never skips a notification. If the node falls thousands of blocks or transactions behind with
+sending them, as it may while it catches up, it closes the WebSocket with code 1013: subscribe again, and fetch the
+missing range with `eth_getLogs`. A filter fails once it has lost something: more than {PENDING_KEPT_MAX:,} pending
+transactions between two polls, or blocks that the node has pruned.
 
 One client (an IPv4 /24 or IPv6 /64) may use all slots and memory that are free. On a full node it keeps
 {limits.client_share:.0%} (`client_share`): its newest WebSockets (code 1013) and live pages are closed for other

@@ -39,8 +39,8 @@ Message: TypeAlias = MutableMapping[str, Any]
 Receive: TypeAlias = Callable[[], Awaitable[Message]]
 Send: TypeAlias = Callable[[Message], Awaitable[None]]
 
-# The close code "try again later" (RFC 6455, section 7.4.1): the client reads too slowly, or another client needs its
-# slot.
+# The close code "try again later" (RFC 6455, section 7.4.1): the client reads too slowly, the feed has lost a
+# notification, or another client needs the slot.
 CLOSE_TOO_SLOW = 1013
 # Frames (RFC 6455, sections 5.2 and 5.4) are encoded here at a tenth of the library's cost, since a new head may go to
 # thousands of subscriptions.
@@ -85,7 +85,7 @@ class Session(Subscriber):
         self._queued_bytes = memory.hold(context.client, self._overrun.set)
         self._slots = subscriptions
         self._subscriptions: dict[str, Slot] = {}  # by subscription id
-        self._close_reason = "too slow"  # sent after `_overrun` is set, unless `give_way` replaces it
+        self._close_reason = "too slow"  # sent after `_overrun` is set, unless another cause replaces it
         # A notification must not overtake the response that tells the client its subscription id. These are the ids
         # that have not been sent yet, and the notifications that are held back for them.
         self._unannounced: set[str] = set()
@@ -94,6 +94,10 @@ class Session(Subscriber):
     def give_way(self) -> None:
         """End the session, because another client needs its WebSocket slot or one of its subscription slots."""
         self._close_reason = "limit exceeded: another client needs the slot"
+        self._overrun.set()
+
+    def _end_after_loss(self) -> None:
+        self._close_reason = "notifications were lost; subscribe again, and fetch what is missing"
         self._overrun.set()
 
     async def run(self, dispatcher: Dispatcher, loop_budget: LoopTimeBudget) -> None:
@@ -224,13 +228,13 @@ class Session(Subscriber):
             self._notify(subscription, text_frame(b"%b%b}}" % (prefix, result)))
 
         if kind == LOGS:
-            self._feed.add_logs(criteria, subscription, deliver, client)
+            self._feed.add_logs(criteria, subscription, deliver, client, self._end_after_loss)
         elif kind == NEW_HEADS and self._context.whole_extra_data:  # this client gets `extraData` untruncated
-            self._feed.add(WHOLE_HEADS, subscription, deliver)
+            self._feed.add(WHOLE_HEADS, subscription, deliver, self._end_after_loss)
         elif kind == PENDING_HASHES and options:  # the option `true` asks for whole transactions instead of hashes
-            self._feed.add(PENDING_FULL, subscription, deliver)
+            self._feed.add(PENDING_FULL, subscription, deliver, self._end_after_loss)
         else:
-            self._feed.add(kind, subscription, deliver)
+            self._feed.add(kind, subscription, deliver, self._end_after_loss)
         self._subscriptions[subscription] = self._slots.add(client, self.give_way)
         self._unannounced.add(subscription)
         return subscription
