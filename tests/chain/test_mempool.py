@@ -8,6 +8,7 @@ from pool_ledger import State, TinyLedger, make
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, GasTerms, Transaction
 from raclette.chain.mempool import Mempool, MempoolLimits
+from raclette.chain.transaction import EthereumTransaction
 from raclette.primitives.errors import Misuse, Refused
 from raclette.primitives.randomness import Random
 
@@ -105,6 +106,31 @@ def test_a_replacement_must_pay_the_bump_and_takes_the_place() -> None:
     assert waiting.add(new, state) is old
     assert old.hash not in waiting
     assert list(waiting.candidates()) == [new, after]
+
+
+@pytest.mark.parametrize(
+    ("base_fee", "old", "new", "is_accepted"),
+    [
+        (100, (100, 300), (110, 330), True),  # geth's rule, although the price rises by 5% only
+        (1_000, (100, 3_000), (200, 6_000), True),
+        (100, (15, 300), (16, 330), True),  # geth rounds its threshold down
+        (100, (100, 300), (120, 300), True),  # the price rises by 10%
+        (100, (100, 300), (110, 329), False),
+        (100, (100, 300), (109, 330), False),
+        (100, (0, 300), (0, 330), False),
+    ],
+)
+def test_replacement_may_raise_tip_and_cap_as_in_geth(base_fee, old, new, is_accepted) -> None:
+    def bid(tip: int, cap: int) -> Transaction:
+        detail = EthereumTransaction(2, 1, 0, tip, cap, 1, None, 0, b"", (), 0, 0, 0)
+        return replace(make(ANN, 0, detail.price(base_fee), salt=cap), detail=detail)
+
+    waiting = pool()
+    waiting.add(first := bid(*old), State({}))
+    if is_accepted:
+        assert waiting.add(bid(*new), State({})) is first
+    else:
+        assert refusal(waiting, bid(*new)).reason == "replacement-underpriced"
 
 
 def test_a_free_transaction_is_not_replaced_by_another_free_one() -> None:

@@ -41,6 +41,7 @@ from raclette.chain.mempool_lanes import SHORT_ID_BYTES, Lanes, lane_key
 from raclette.chain.mempool_order import Entry, Lane, is_pending
 from raclette.chain.next_block_fees import has_free_gas, next_context
 from raclette.chain.sampling import best_of_sample
+from raclette.chain.transaction import EthereumTransaction
 from raclette.primitives.errors import Misuse, Refused
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, KIBIBYTE, MEBIBYTE, Nanoseconds
@@ -489,7 +490,7 @@ class Mempool:
             detail = f"nonce too high: next nonce {gap_nonce}, tx nonce {nonce}, at most {self.limits.gap_max} ahead"
             raise Refused("nonce-too-high", detail)
         if old is not None:
-            self._check_price_bump(fee, old)
+            self._check_price_bump(transaction, fee, old)
             cost, count, size = cost - old.cost, count - 1, size - old.transaction.size
         if cost + standing.cost > standing.funds:
             detail = (
@@ -541,17 +542,22 @@ class Mempool:
         old = next(iter(rivals.values()), None)
         count, sender_bytes = self._waiting.loose.get(transaction.sender, (0, 0))
         if old is not None:
-            self._check_price_bump(fee, old)
+            self._check_price_bump(transaction, fee, old)
             if old.transaction.sender == transaction.sender:
                 count, sender_bytes = count - 1, sender_bytes - old.transaction.size
         self._check_sender_limits(count, sender_bytes + len(transaction.raw))
         return old
 
-    def _check_price_bump(self, fee: int, old: Entry) -> None:
-        if fee * 100 < old.fee * (100 + self.limits.price_bump):
-            raise Refused("replacement-underpriced", "replacement transaction underpriced")
+    def _check_price_bump(self, transaction: Transaction, fee: int, old: Entry) -> None:
+        """Require a higher price, and `price_bump` percent more of either that price, or both tip and fee cap."""
+        percent, new, previous = 100 + self.limits.price_bump, transaction.detail, old.transaction.detail
+        is_enough = fee * 100 >= old.fee * percent
+        if isinstance(new, EthereumTransaction) and isinstance(previous, EthereumTransaction):
+            # geth's rule, with its rounding. The sender cannot raise the base fee, which is a part of the price.
+            bids = ((new.max_priority_fee, previous.max_priority_fee), (new.max_fee, previous.max_fee))
+            is_enough = is_enough or all(bid > before and bid >= before * percent // 100 for bid, before in bids)
         # The percentage alone would let a fee of 0 replace a fee of 0.
-        if fee <= old.fee:
+        if not is_enough or fee <= old.fee:
             raise Refused("replacement-underpriced", "replacement transaction underpriced")
 
     def _check_sender_limits(self, count: int, sender_bytes: int) -> None:

@@ -44,9 +44,9 @@ def allowed_answers(
         return ("nonce-too-low",)
     if nonce > first_gap + limits.gap_max:  # `gap_max` limits how far ahead a nonce may be queued
         return ("nonce-too-high",)
-    # A replacement must raise the fee by at least `price_bump` percent.
-    if same_nonce is not None and (
-        payment.fee <= same_nonce.fee or 100 * payment.fee < same_nonce.fee * (100 + limits.price_bump)
+    # A replacement must raise the fee by `price_bump` percent, rounded down. Simulated payments bid one gas price.
+    if same_nonce is not None and payment.fee < max(
+        same_nonce.fee + 1, same_nonce.fee * (100 + limits.price_bump) // 100
     ):
         return ("replacement-underpriced",)
     # What must fit: the payment and the pool, without the replaced transaction and any queued ones that it may evict.

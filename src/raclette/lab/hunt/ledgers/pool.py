@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NamedTuple, Protocol
 
 from raclette.chain.mempool import MempoolLimits
+from raclette.lab.hunt.ledgers.envelope import Order
 from raclette.lab.hunt.ledgers.model import Sent, Standing, near
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
@@ -154,7 +155,7 @@ class PoolModel:
         if standing.futile and not relayed:
             return False
         # A transaction may replace at most one rival, and must outbid it.
-        if len(rivals) > 1 or not all(self._outbids(price, entry) for entry in rivals):
+        if len(rivals) > 1 or not all(self._outbids(sent, price, entry) for entry in rivals):
             return False
         own = [entry for entry in _without(self.in_lanes, rivals) if entry.sender == new.sender]
         if not new.is_loose and not self._fits_lane(new, own, standing):
@@ -179,9 +180,18 @@ class PoolModel:
         self.held = held
         return True
 
-    def _outbids(self, price: int, rival: PoolEntry) -> bool:
-        """Return whether `price` exceeds the rival's price, by at least `price_bump` percent."""
-        return price > self._price(rival) and 100 * price >= self._price(rival) * (100 + self._limits.price_bump)
+    def _outbids(self, sent: Sent, price: int, rival: PoolEntry) -> bool:
+        """Return whether `price` exceeds the rival's, and it or both of the order's fees rise by `price_bump`."""
+        percent, new, old = 100 + self._limits.price_bump, sent.order, rival.sent.order
+        raises_both = (
+            isinstance(new, Order)
+            and isinstance(old, Order)
+            and all(
+                fee >= max(before + 1, before * percent // 100)
+                for fee, before in ((new.bid, old.bid), (new.cap, old.cap))
+            )
+        )
+        return price > self._price(rival) and (raises_both or 100 * price >= self._price(rival) * percent)
 
     def _fits_lane(self, new: PoolEntry, own: Sequence[PoolEntry], standing: Standing) -> bool:
         """Return whether the nonce is in range, and the sender can pay for `new` and its `own` other transactions."""
