@@ -168,3 +168,40 @@ def test_node_that_mines_on_request_expects_no_block(active: bool, patience: int
     node = Node(NodeConfig(genesis, signer, bytes(20), active=active, mines_on_request=True), MemoryStore())
     node.handle(NodeStarted(START))
     assert node.view.facts().patience == patience
+
+
+def staked_cluster(protocol: str, **parameters: object) -> Cluster:
+    """Return four nodes of equal weight, not yet started."""
+    cluster = Cluster()
+    ids = [signer.public_key for signer in cluster.signers]
+    if "validators" in find_protocol(protocol).parameters.model_fields:
+        parameters["validators"] = ["0x" + node_id.hex() for node_id in ids]
+    alloc = with_nodes(even_alloc(4, SAMPLE_BALANCE), ids)
+    cluster.genesis = Genesis(protocol=protocol, ledger="bank", protocol_parameters=parameters, alloc=alloc)
+    return cluster
+
+
+@pytest.mark.parametrize("protocol", [name for name in PROTOCOLS if name != "nakamoto"])
+def test_killed_voters_are_reported_under_every_protocol(protocol: str) -> None:
+    cluster = staked_cluster(protocol, **({"quorum": "2/3"} if protocol == "ballot" else {})).start()
+    watched = Watched(cluster, 0)
+    assert watched.run(2) == "level"
+    # Nobody mines here, so `hybrid` has no committee yet, and thus no quorum to miss.
+    for killed, state in ((3, "missing-links"), (2, "missing-links" if protocol == "hybrid" else "no-quorum")):
+        cluster.crash(killed)
+        assert watched.run(12) == state
+        assert cluster.signers[killed].public_key.hex()[:16] in watched.conditions.standing[0].detail
+    cluster.start(2, 3)
+    assert watched.run(2) == "level"
+
+
+@pytest.mark.parametrize("version", [1, 2])
+def test_ballot_reports_a_partition_but_no_holder_without_a_node(version: int) -> None:
+    cluster = staked_cluster("ballot", voting_version=version)
+    cluster.more = {"active": False}  # a node that mines waits an hour for its first blocks
+    watched = Watched(cluster.start(0, 1, 2), 0)
+    assert watched.run(15) == "level"
+    cluster.unlink(0, 2)
+    assert watched.run(12) == "missing-links"
+    assert watched.run(200) == "no-quorum"
+    assert cluster.signers[3].public_key.hex()[:16] in watched.conditions.standing[0].detail

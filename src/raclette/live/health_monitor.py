@@ -342,7 +342,7 @@ class HealthMonitor:
         # A hello is a peer's handshake message. `_names` keeps its name for the time after its link has ended.
         hellos = (link.hello for link in self._host.transport.links())
         known = self._names | {hello.node_id: hello.name for hello in hellos if hello.name}
-        self._names = {peer: known[peer] for peer in (*facts.voters, *forked) if peer in known}
+        self._names = {peer: known[peer] for peer in (*facts.voters, *facts.unlinked, *forked) if peer in known}
         # A forked peer's label includes its id, since any peer can take a validator's name.
         names = {peer: f"{peer.hex()[:ID_DIGITS]} ({known[peer]})" for peer in forked if peer in known}
         names |= {peer: self._names[peer] for peer in (*facts.cloned, *facts.busy_links) if peer in self._names}

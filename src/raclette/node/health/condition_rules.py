@@ -303,6 +303,8 @@ def _no_quorum(facts: Facts, past: FactHistory) -> str | None:
     if facts.reach < facts.quorum and (past.stands or not _is_alone(facts)):
         itself = "this node (does not sign)" if facts.has_seat and not facts.has_vote else ""
         missing = ", ".join(filter(None, (itself, _names_of(facts, facts.silent + facts.unlinked))))
+        if facts.is_mined:
+            return f"the voters that this node can reach have too little weight to elect a block; missing: {missing}"
         return f"a block needs {facts.quorum} votes, but this node can reach only {facts.reach}; missing: {missing}"
     return _stalled(facts, past)
 
@@ -316,6 +318,8 @@ def _stalled(facts: Facts, past: FactHistory) -> str | None:
     if facts.stopped or facts.is_replaced or _is_alone(facts) or _blocks_behind(facts) >= BEHIND_BLOCKS:
         return None
     seconds = past.overdue // SECOND
+    if facts.is_mined and (absent := _names_of(facts, facts.unlinked + facts.unmet)):
+        return f"block {facts.height + 1:,} is due, and none was elected for {seconds:,} s; no link to voters: {absent}"
     if facts.is_mined:
         return f"block {facts.height + 1:,} is due, and the miners have added none for {seconds:,} s"
     why = ": too few blocks are mined to elect the next committee" if facts.mines_slowly else ""
@@ -385,6 +389,8 @@ def _help_quorum(facts: Facts) -> str:
 
 def _help_stall(facts: Facts) -> str | None:
     """Return the advice where starting validators does not help: some do not sign, all run, or mining is slow."""
+    if facts.is_mined and (facts.unlinked or facts.unmet):
+        return "Start the voters that are down, or repair their links. If they all run, start the miners."
     if facts.is_mined:
         return (
             "Start the miners that are down, or give them more CPU time. If the protocol has voters, start those too."
@@ -563,9 +569,22 @@ def _missing_links(facts: Facts, past: FactHistory) -> str | None:
     # A lost quorum is reported by its own rule.
     if not facts.unlinked or (facts.reach < facts.quorum and not past.stands):
         return None
+    if facts.is_mined:
+        return f"this node has lost its link to these voters: {_names_of(facts, facts.unlinked)}"
     return (
         f"this node has no link to {len(facts.unlinked)} of {len(facts.voters) - 1} other validators: "
         f"{_names_of(facts, facts.unlinked)}"
+    )
+
+
+def _help_missing(facts: Facts) -> str | None:
+    if facts.unreached:
+        return _help_link(facts)
+    if not facts.is_mined:
+        return None
+    return (
+        "The chain halts if too many voters are missing, and can fork if they vote elsewhere. Start those nodes, or "
+        "repair their connections. If they have left for good, restart this node to end the report."
     )
 
 
@@ -786,7 +805,7 @@ RULES = (
         "The chain halts if too many of its validators are missing. Start those nodes, or repair their connections to "
         "this one. If only the link is broken, other validators relay their votes after 30 s.",
         begins_after=RESTART_GRACE,
-        advise=lambda facts: _help_link(facts) if facts.unreached else None,
+        advise=_help_missing,
     ),
     Rule(
         "no-tracker",

@@ -178,6 +178,8 @@ class Facts:
     names: Mapping[bytes, str] = field(default_factory=dict)
     # For a validator: whether it can reach a quorum.
     unlinked: tuple[bytes, ...] = ()  # the validators to which it has no link
+    # If blocks are mined, `unlinked` has only the voters whose link has ended. These are those that never had one.
+    unmet: tuple[bytes, ...] = field(default=(), kw_only=True)
     reach: int = 0  # the voting weight that it can reach, with its own if it signs
     quorum: int = 0  # the weight that a decision needs
     # How many leaders the protocol has given up, and since which height.

@@ -15,6 +15,7 @@ So a claim counts only if enough validators make it, or all peers do.
 """
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from raclette.engine.contract import Engine, HealthReport, optional_members, time_of_day
@@ -72,7 +73,7 @@ def facts_of(node: "Node") -> Facts:
     # Where users mine each block by a command, a due block may take any time.
     awaits_request = node.config.active and node.config.mines_on_request and optional_members(engine).mines_on_request
     head = node.chain.head
-    return Facts(
+    facts = Facts(
         height=head.number,
         final=node.chain.finalized.number,
         # Two estimates: the first counts the peers that claim a height, and the second weighs them by seats.
@@ -122,6 +123,26 @@ def facts_of(node: "Node") -> Facts:
         lacks_stake=node.chain.needs_stake and not _has_stake(node),
         # The `book` holds the approvals for the next term, and its `version` counts their changes.
         has_seen_proposal=term_handler is not None and term_handler.engine.book.version > 0,
+    )
+    return facts if engine.needs_certificate else _with_gossiping_voters(node, facts, report)
+
+
+def _with_gossiping_voters(node: "Node", facts: Facts, report: HealthReport) -> Facts:
+    """Add which voters are missing, if this node votes on mined blocks, as under `ballot`.
+
+    Such votes also travel by gossip, and a holder need not run a node. So only a voter whose link has ended is missing.
+    """
+    voters, me = node.engine.validators(), node.node_id
+    if me not in voters:
+        return facts
+    unlinked = set(voters).difference(node.links.among(voters), [me])
+    missing = unlinked & node.vote_relay.departed
+    return replace(
+        facts,
+        unlinked=tuple(sorted(missing)),
+        unmet=tuple(sorted(unlinked - missing)),
+        reach=sum(1 if report.seats is None else report.seats.get(each, 0) for each in voters if each not in missing),
+        quorum=report.quorum,
     )
 
 

@@ -408,14 +408,19 @@ class Ballot:
         return tuple(sorted(register.weights)) if register is not None else ()
 
     def health_report(self) -> HealthReport:
-        """Return the inputs to the health checks: whether a block is due, and how long it may take."""
+        """Return the inputs to the health checks: whether a block is due, how long it may take, and the quorum."""
         chain, parameters = self.core.chain, self.core.parameters
-        return mining_report(
+        report = mining_report(
             chain,
             max(parameters.block_interval_s * SECOND, parameters.window_ms * MILLISECOND),
             mines_empty=parameters.mine_empty,
             is_searching=self._mining is not None and not self.polls.candidates(chain.head.hash),
         )
+        if (register := self.core.register(self._head())) is None:
+            return report
+        # BAL-22, BAL-46: the turnout counts by stake or by heads, and must exceed the fraction.
+        seats, total = (register.weights, register.total) if register.by_stake else (None, register.size)
+        return report._replace(seats=seats, quorum=total * self.core.quorum.part // self.core.quorum.whole + 1)
 
     def status(self) -> dict[str, Any]:
         """Return head, round, votes and refusals for status output."""
