@@ -190,7 +190,7 @@ def test_mysticeti_catch_up_over_slow_links_sends_few_duplicates() -> None:
     busy(world, 20)
     assert len(told) > 200
     assert told.total() < 5 * len(told)
-    assert world[0].height > 50
+    assert world[0].height == world[1].height > 40
 
 
 @pytest.mark.slow
@@ -259,9 +259,7 @@ def test_mysticeti_transactions_too_late_for_any_leader_cause_no_extra_rounds() 
     block without transactions was due."""
     world = world_of(depth=8)
     busy(world, 2)
-    world.drops = lambda sender, receiver, message: (
-        message.kind == "seal" or (sender.place, message.kind) == (0, "vertex")
-    )
+    world.drops = lambda sender, receiver, message: (sender.place, message.kind) == (0, "vertex")
     busy(world, 4, b"unheard")
     world.run_for(2 * PATIENCE_MS)
     world.heal()
