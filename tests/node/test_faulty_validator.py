@@ -60,11 +60,11 @@ def claim_cut(cluster, bridges, unlinked):
         cluster.inject(bridge, LIAR, wire.encode_status(status))
 
 
-def far_proposal(cluster, author, model, salt):
+def far_proposal(cluster, author, model, salt, turn=0):
     """Return the frame of a proposal that engines ignore: the body of `model`, in a far view that `author` leads."""
     node = cluster.node(author)
     core, header = node.engine.inner.core, replace(model.header, number=10**6, timestamp=salt)
-    vote = core.own_prepare(10**6 * 4 + core.me, header.number, header.hash, core.me)
+    vote = core.own_prepare((10**6 + turn) * 4 + core.me, header.number, header.hash, core.me)
     return header.hash, node.blocks.frame(PrePrepare.of(vote, header, Block(header, model.transactions)), public=False)
 
 
@@ -203,6 +203,24 @@ def test_bridge_relays_only_proposals_that_it_can_serve_and_a_liar_takes_no_room
     for block_hash in relayed:
         cluster.inject(0, 2, wire.encode_get_block_transactions(wire.GetBlockTransactions(block_hash, ())))
     assert (len(sent_by(cluster, 0, "block-transactions")), sent_by(cluster, 0, "gone")) == (len(relayed), [])
+
+
+def test_one_block_proposed_in_many_views_takes_room_each_time():
+    """Each relayed copy makes the receiver ask for the body again, for which the bridge would finally ration it."""
+    cluster = Cluster().start()
+    (raw,) = payments(cluster, 1)
+    cluster.submit(0, raw)
+    cluster.run(100)
+    model = cluster.node(0).chain.block(cluster.node(0).chain.head.hash)
+    cluster.keep = lambda sender, receiver, sent: False
+    claim_cut(cluster, bridges=[0], unlinked=[2])
+    cluster.sent.clear()
+    for turn in range(40):
+        block_hash, frame = far_proposal(cluster, LIAR, model, 0, turn)
+        cluster.inject(0, LIAR, frame)
+        cluster.run(20)
+        cluster.inject(0, LIAR, wire.encode_block_transactions(block_hash, [(0, raw)]))
+    assert len(sent_by(cluster, 0, "pre-prepare")) == BLOCKS_PER_AUTHOR_MAX
 
 
 def test_liars_messages_that_a_validator_relays_do_not_keep_its_own_from_being_relayed(monkeypatch):

@@ -26,25 +26,27 @@ class RelayedBlocks:
     """Recently relayed blocks, by author."""
 
     def __init__(self) -> None:
-        self._by_author: dict[bytes, dict[bytes, _Kept]] = {}
+        self._by_author: dict[bytes, list[_Kept]] = {}
 
     def get(self, block_hash: bytes) -> Block | None:
         """Return a kept block, or None."""
-        return next((kept[block_hash].block for kept in self._by_author.values() if block_hash in kept), None)
+        blocks = (one.block for kept in self._by_author.values() for one in kept)
+        return next((block for block in blocks if block.hash == block_hash), None)
 
     def keep(self, now: int, author: bytes, block: Block, is_stored: Callable[[bytes], bool]) -> bool:
-        """Keep a block; return False if its author has no room. Blocks that are stored elsewhere make room."""
-        earlier = self._by_author.pop(author, {})
+        """Keep a block; return False if its author has no room. Blocks that are stored elsewhere make room.
+
+        A block that is proposed again takes room again, since each copy makes the receivers ask for its body.
+        """
+        earlier = self._by_author.pop(author, [])
         self._by_author = {
-            other: kept for other, kept in self._by_author.items() if any(now < one.until for one in kept.values())
+            other: kept for other, kept in self._by_author.items() if any(now < one.until for one in kept)
         }
-        kept = {
-            key: one for key, one in earlier.items() if now < one.until and key != block.hash and not is_stored(key)
-        }
+        kept = [one for one in earlier if now < one.until and not is_stored(one.block.hash)]
         size = sum(map(len, block.transactions))
-        bytes_left = BYTES_PER_AUTHOR_MAX - sum(one.size for one in kept.values())
+        bytes_left = BYTES_PER_AUTHOR_MAX - sum(one.size for one in kept)
         has_room = len(kept) < BLOCKS_PER_AUTHOR_MAX and size <= bytes_left
         if has_room:
-            kept[block.hash] = _Kept(block, size, now + REPEAT_AFTER)
+            kept.append(_Kept(block, size, now + REPEAT_AFTER))
         self._by_author[author] = kept
         return has_room
