@@ -12,7 +12,8 @@ from raclette.chain.header import Header
 from raclette.chain.roots import ordered_root
 from raclette.lab.hunt.body_downloads import DownloadSchedule, Source, draw_download, play_download
 from raclette.lab.hunt.bursts import read_schedule
-from raclette.node.sync import ANSWER_BYTES_MAX, GetBodies, serve_bodies
+from raclette.node.sync import ANSWER_BYTES_MAX, GetBodies, SyncLimits, serve_bodies
+from raclette.node.sync.peers import SyncPeer
 from raclette.primitives.units import SECOND
 
 STEPS_PER_SECOND = 10
@@ -96,6 +97,18 @@ def test_silent_peer_is_overtaken_as_soon_as_no_other_bodies_arrive():
     world = SharedLink(history(16, 125_000), 1_000, (0, 1))
     world.silent.add(bytes([0]))
     assert world.seconds_to_sync() < 16 + 2
+
+
+def test_answer_lost_with_an_earlier_link_does_not_keep_a_peer_shunned():
+    peer = SyncPeer(owed=1)
+    peer.slow_until = SyncLimits().slow_rest
+    peer.owed += 2  # two requests on the new link were overtaken
+    for _ in range(2):
+        assert peer.is_shunned(SECOND)
+        assert peer.count_answer()
+        peer.delivered()
+    assert not peer.is_shunned(SECOND)
+    assert peer.count_answer()  # the old answer is still no fault
 
 
 def growing_world(liars, first):

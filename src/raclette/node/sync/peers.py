@@ -68,6 +68,7 @@ class SyncPeer:
         "last_claim",
         "main_download_from",
         "owed",
+        "owed_from_before",
         "patience",
         "paused_until",
         "previous_speed",
@@ -103,7 +104,7 @@ class SyncPeer:
         self.requests = 0  # requests that sync still waits for; unlike `owed`, without those that timed out
         # Answers that it may still send: one for each request, however late.
         # The count starts with the requests that were unanswered when its previous link ended.
-        self.owed = owed
+        self.owed = self.owed_from_before = owed
         self.failures = 0  # consecutive timeouts and bad answers
         self.backoff_end = 0
         self.slow_until = 0
@@ -181,6 +182,7 @@ class SyncPeer:
         if not self.owed:
             return False
         self.owed -= 1
+        self.owed_from_before = min(self.owed_from_before, self.owed)
         return True
 
     def record_status(self, claim: Claim) -> None:
@@ -263,6 +265,9 @@ class SyncPeer:
         """Reset the back-off after a useful answer."""
         self.failures = 0
         self.backoff_end = min(self.backoff_end, self.held_until)
+        # Answers that were lost with an earlier link stay owed, and would keep a slow peer shunned until the mark ends.
+        if 0 < self.owed - self.requests <= self.owed_from_before:
+            self.slow_until = 0
 
     def adapt_header_batch(self, count: int, *, quickly: bool) -> None:
         """Double the header batch if a quick answer's `count` filled it; cap it after a slow answer."""
