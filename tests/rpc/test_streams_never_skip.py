@@ -110,3 +110,19 @@ def test_block_filter_fails_if_headers_were_pruned_between_two_polls():
     backend.canonical = lambda number: None if 0 < number < backend.first else canonical(number)
     with pytest.raises(Pruned, match="blocks 1 to 2"):
         asyncio.run(blocks.changes(Mock(view=backend)))
+
+
+def test_block_filter_fails_if_headers_are_pruned_during_a_poll():
+    async def story():
+        backend = FakeBackend()
+        blocks, canonical = BlockFilter(backend), backend.canonical
+        backend.canonical = lambda number: None if 0 < number < backend.first else canonical(number)
+        for _ in range(6):
+            backend.mine(final=True)
+        poll = asyncio.create_task(blocks.changes(Mock(view=backend)))
+        await asyncio.sleep(0)  # the poll has read block 1, and yields
+        backend.first = 4
+        with pytest.raises(Pruned, match="blocks 2 to 3"):
+            await poll
+
+    asyncio.run(story())

@@ -84,7 +84,10 @@ class _Position:
         with_logs: deque[Header] = deque(maxlen=MOVABLE_MAX)
 
         def added(first: int, last: int) -> Iterator[Header]:
+            expected = first
             for header in on_branch(view, first, last):  # canonical headers, both ends included
+                require_kept(view.first, expected, header.number - 1)  # the node may prune while the poll yields
+                expected = header.number + 1
                 if header.logs_bloom != ZERO_BLOOM:  # the block has logs, whether or not this filter wants them
                     with_logs.append(header)
                 yield header
