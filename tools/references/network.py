@@ -257,7 +257,8 @@ Sync takes a peer's quickest useful answer, up to {ROUND_TRIP_MAX // SECOND} s, 
 neither as transfer nor towards a deadline, for headers as for bodies. Sync asks a peer for the bodies that it would
 transfer in {ANSWER_TIME // SECOND} s, judging by their gas and its last answer. It leaves out a peer whose round trip
 exceeds four answers of another by over a second. A peer that has been slow is asked for bodies again once it owes no
-answer, and a quick one ends its mark.
+answer, and a quick one ends its mark. A round trip is never revised upwards: if it grows by seconds during a catch-up,
+that peer is asked for one block at a time until it reconnects.
 
 Sync repeats a request only at a peer with room that would have answered twice by now; one of unknown speed gets it
 at the bound below. Answers share the receiver's link, which can starve a connection, so no request for bodies

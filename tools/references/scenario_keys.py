@@ -99,10 +99,12 @@ Whole nodes, engines and the [testbed](../study/testbed.md) judge a run by the s
 - **`liveness`** demands that every honest node which runs and can reach a quorum finishes the work. It fails if no
   group of nodes can reach a quorum. Miners need none, so a partition that never heals fails by its different heads.
   Under `hybrid`, the group with most of the running hash power must go on. A `silent` liar counts as down.
-- **A chain that makes blocks without transactions must still make them at the end.** If it has made none for three of its usual gaps, or
-  since the last fault began, the run waits for one during `stop.settle`. It fails if twenty gaps have passed without one. For a user's
-  protocol, a further run without faults shows whether it makes two blocks in an idle minute. A halt in the last three gaps can go unseen.
-- **The report's `stall`** gives the kind of failure: `no-quorum`, `node-down`, `split` (miners), `goal`, `work` or `halt`.
+- **A chain that makes blocks without transactions must still make them at the end.** If it has made none for three of
+  its usual gaps, or since the last fault began, the run waits for one during `stop.settle`. It fails if twenty gaps
+  have passed without one. For a user's protocol, a further run without faults shows whether it makes two blocks in an
+  idle minute. A halt in the last three gaps can go unseen.
+- **The report's `stall`** gives the kind of failure: `no-quorum`, `node-down`, `split` (miners), `goal`, `work` or
+  `halt`.
 - **A fault excuses a node only if it lasts for good**: it has no `for`, or it outlasts `stop.limit` in a run with a
   required height. The summary and the report's `excused` name these nodes.
 - **A height that the workload cannot reach** is no violation. The summary and `unreachable_goal` name the mistake.

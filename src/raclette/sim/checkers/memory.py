@@ -13,6 +13,7 @@ from raclette.node.host import FRAME_BYTES_MAX, Parcel
 from raclette.node.node import Node
 from raclette.node.peers import answer_rate_limit
 from raclette.node.peers.peer_penalties import EVIDENCE_COUNT_MAX
+from raclette.node.peers.rations import BUDGET_DIVISOR
 from raclette.node.sync import Bodies, Headers
 from raclette.primitives.units import SECOND
 from raclette.sim.checkers.contract import Base, Subject, declared, on_nodes
@@ -47,9 +48,11 @@ def node_sizes(node: Node) -> Iterable[Size]:
     yield Size("scores.peers", len(scores._records), scores.limits.peers_max)
     debts = node._service._debts
     yield Size("service.peers", len(debts), answer_rate_limit.PEERS_MAX)
-    # A peer's debt is the bytes of sync answers recently sent to it. The last answer may exceed the limit by a frame.
+    # A peer's debt is the bytes of sync answers recently sent to it. The last answer may exceed the limit by a frame,
+    # which costs a rationed validator a multiple.
+    last_answer_max = FRAME_BYTES_MAX * BUDGET_DIVISOR * max(1, len(node.engine.validators()))
     largest_debt = max((debt for debt, _ in debts.values()), default=0)
-    yield Size("service.answers", largest_debt, answer_rate_limit.SERVED_BYTES_BURST + FRAME_BYTES_MAX)
+    yield Size("service.answers", largest_debt, answer_rate_limit.SERVED_BYTES_BURST + last_answer_max)
     if isinstance(node.gate, NodeGate):
         claims = node.gate._claims
         yield Size("gate.claims", len(claims._young) + len(claims._old), _CLAIM_GENERATIONS * CLAIMS_REMEMBERED)
