@@ -1,4 +1,4 @@
-"""Make the manual's PNG pictures of simulations: the replay page, its inspector, and the revenue of selfish mining.
+"""Make the manual's PNG pictures of simulations: the replay page, two findings, and the revenue of selfish mining.
 
 Run by `make pictures`; needs Chromium. The pictures are reduced to a palette, since the wheel carries them.
 """
@@ -29,20 +29,22 @@ def save(png: bytes, name: str) -> None:
     picture.quantize(128, Image.Quantize.FASTOCTREE).save(IMAGES / name, optimize=True)
 
 
-def finding_page(folder: Path) -> Path:
-    """Plant the bug of the manual's worked example, find it, and return the replay's page."""
+def write_findings(folder: Path) -> None:
+    """Write the pages of README's fork and of the manual's worked example."""
 
     def run(command: str) -> None:  # a finding exits with 1
         subprocess.run(
             [sys.executable, "-m", "raclette", *command.split()], cwd=folder, check=False, capture_output=True
         )
 
+    unchecked = "--without certificates --without view-quorum"
+    run(f"hunt pbft --mutant P1 --tactic rivals --first 456 --seeds 1 --out fork {unchecked}")
+    run("hunt pbft --replay fork/replay.json --page fork.html")
     run("new protocol hasty")
     source = folder / "hasty.py"
     source.write_text(source.read_text().replace("gave_up.round < round - 1", "gave_up.round < round"))
     run("hunt hasty --tactic forks --first 7 --seeds 1 --out found")
-    run("hunt hasty --replay found/replay.json --page finding.html")
-    return folder / "finding.html"
+    run("hunt hasty --replay found/replay.json --page inspector.html")
 
 
 def main() -> None:
@@ -57,9 +59,11 @@ def main() -> None:
             page.emulate(WIDTH_MAX, height=900)
             page.open((folder / "run.html").as_uri())
             save(page.screenshot(), "film.png")
-            page.emulate(960, height=590)
-            page.open(finding_page(folder).as_uri())
-            save(page.screenshot(), "inspector.png")
+            page.emulate(WIDTH_MAX, height=768)
+            write_findings(folder)
+            for finding in ("fork", "inspector"):
+                page.open((folder / f"{finding}.html").as_uri())
+                save(page.screenshot(), f"{finding}.png")
         finally:
             page.close()
 

@@ -58,28 +58,38 @@ def enter(page, part, value, event):
     )
 
 
+def count(page, selector):
+    return page.ask(f"document.querySelectorAll({selector!r}).length")
+
+
 def test_finding_opens_at_the_violation_and_steps_by_keyboard(page, tmp_path):
     open_run(page, tmp_path, "hunt own --replay attack.json")
-    assert "failed here" in text(page, "broke")
+    assert page.ask("document.body.innerText").count("No replica confirms") == 1
+    assert "sends confirm for A (round 1)" in text(page, "line")
     assert "sends Confirm(round=1" in text(page, "effects")
-    assert "block_hash=A (" in text(page, "effects")
-    assert "proposal A (" in page.ask("document.getElementById('story').textContent")
-    assert f"lock(1, '{MARKUP}') → (2, '{MARKUP}')" in text(page, "state .changed")
-    assert page.ask("document.querySelectorAll('#inspector-panel img').length") == 0
-    opening, film_clock = text(page, "step"), page.ask("place")
+    assert "Code: example.py:" in text(page, "remark")
+    assert f"lock(1, '{MARKUP}') → (2, '{MARKUP}')" in text(page, "own .changed")
+    assert count(page, "main img") == 0
+    assert count(page, "#picture .seat.red") == count(page, "#key-events [aria-current=true]") == 1
+    opening = text(page, "step")
     page.press("ArrowLeft")
-    assert text(page, "broke") == ""
-    assert f"lock(1, '{MARKUP}')" in text(page, "state div:not(.changed)")
+    assert count(page, "#key-events [aria-current=true]") == 0
+    assert count(page, "#picture .later .seat.red, #picture .seat.red.later") == 1
     assert "'patience'set at" in text(page, "timers")
-    page.press("ArrowRight")
-    assert (text(page, "step"), page.ask("place")) == (opening, film_clock)
+    page.press("n")
+    assert text(page, "step") == opening
+    page.ask("document.querySelector('#picture .mark.proposal').dispatchEvent(new Event('click', {bubbles: true}))")
+    assert "proposes A on genesis" in text(page, "line")
     enter(page, "search", "sends vote", "input")
-    page.press("Home")
+    page.press("End")
     assert "sends Vote(round=1" in text(page, "effects")
-    for width, scheme in ((1200, "light"), (360, "dark")):
-        page.emulate(width, scheme)
+    page.ask("document.querySelector('#inspector-cause button').click()")
+    assert "proposes A on genesis" in text(page, "line")
+    for width, scheme in ((1366, "light"), (360, "dark")):
+        page.emulate(width, scheme, height=768)
         assert page.violations() == []
         assert page.ask("document.documentElement.scrollWidth") <= width
+        assert width < 1366 or page.ask("document.getElementById('screen').getBoundingClientRect().bottom") <= 768
 
 
 def test_exception_opens_at_the_step_that_raised(page, tmp_path):
@@ -91,12 +101,11 @@ def test_exception_opens_at_the_step_that_raised(page, tmp_path):
 def test_simulation_shows_view_lock_and_votes_of_the_chosen_node(page, tmp_path):
     open_run(page, tmp_path, "sim pbft-crash")
     enter(page, "replica", "2", "change")
-    assert text(page, "event") == "n02 starts"
+    assert text(page, "line").startswith("n02 ")
     page.ask("document.getElementById('inspector-on').focus()")
     page.press("End")
-    for row in ("core.view1 since step", "core.preparedCertificate(", "commits[2]Commit(view=1"):
-        assert row in text(page, "state")
-    page.ask(
-        "[...document.querySelectorAll('dt')].find(dt => dt.textContent == 'core.view').nextSibling.lastChild.click()"
-    )
-    assert "core.view0 → 1" in text(page, "state .changed")
+    for row in ("view1 since step", "preparedCertificate("):
+        assert row in text(page, "own")
+    assert "Commit(view=1" in text(page, "state")
+    page.ask("[...document.querySelectorAll('dt')].find(dt => dt.textContent == 'view').nextSibling.lastChild.click()")
+    assert "view0 → 1" in text(page, "own .changed")

@@ -8,6 +8,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from pydantic import BaseModel
 
 from raclette.chain.genesis import sample_key
 from raclette.engine.effects import CancelTimer, Persist, SetTimer
@@ -16,13 +17,16 @@ from raclette.lab.hunt import HuntConfig, hunt
 from raclette.lab.hunt.forks.story import Story
 from raclette.lab.hunt.trial import run_seed
 from raclette.primitives.signing import Ed25519Signer
-from raclette.primitives.units import SECOND
+from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import protocol_names
+from raclette.sim.config import SimConfig, Workload
+from raclette.sim.faults import Crash, SlowDisk
 from raclette.sim.inspection import inspector as limits
 from raclette.sim.inspection.inspector import Inspector
 from raclette.sim.inspection.state import ROWS_MAX, state_of
 from raclette.sim.inspection.values import CHARACTERS_MAX, CUT, HIDDEN, ValueWriter
 from raclette.sim.log import Entry
+from raclette.sim.simulate import Simulation
 
 STUBBORN = """
 from raclette.protocols.kit.example import *
@@ -118,6 +122,43 @@ def test_keys_and_secrets_are_not_shown():
     }
 
 
+def test_all_attributes_of_a_users_dataclass_and_model_are_shown(monkeypatch):
+    @dataclass
+    class Tally:
+        owner: int
+
+        def __post_init__(self):
+            self.seen = 3
+
+    class Lock(BaseModel):
+        round: int
+
+    monkeypatch.setattr("raclette.user_imports.digests", [("own", __file__)])
+    shown = rows(tally=Tally(1), lock=Lock(round=2))
+    assert {"tally.owner": "1", "tally.seen": "3", "lock.round": "2"}.items() <= shown.items()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["pbft", "simplex", "hotstuff"])
+def test_vote_that_waited_for_the_disk_at_a_crash_is_not_shown_as_sent(protocol):
+    faults = (SlowDisk(0, 1, lasting=3 * SECOND, fsync=250 * MILLISECOND), Crash(1_100 * MILLISECOND, 1))
+    load, inspector = Workload(count=1, start=SECOND), Inspector()
+    Simulation(SimConfig(protocol, nodes=4, workload=load, faults=faults), log=inspector).run()
+    steps = inspector.replicas[1].steps
+    signed = {said.own for step in steps for said in step.sent.values() if said.own}
+    assert signed <= {step.received.own for step in inspector.steps if step.received}
+    assert any(effect.startswith("crashes before it sends") for step in steps for effect in step.effects)
+
+
+def test_effects_that_a_node_discards_after_an_error_are_not_shown_as_done():
+    replica = OneReplica()
+    replica.step(Pending(1), Persist(b"lock", b"12"))
+    replica.inspector.discard(0, Pending(2))
+    assert replica.inspector.steps[-1].effects[0].startswith("stores")
+    replica.inspector.discard(0, Pending(1))
+    assert replica.inspector.steps[-1].effects[0].startswith("fails before it stores")
+
+
 def test_awkward_attributes_do_not_hide_the_others():
     @dataclass
     class Raising:
@@ -160,7 +201,7 @@ def test_replayed_stall_ends_with_states_and_runs_prints_and_breakpoints_once(tm
     assert done.stdout.count("printed by 0") == done.stdout.count("stopped in 0") == starts > 0
     for text in (done.stdout, transcript.partition("Last state")[2]):
         assert text.count("lock.round = 73519") == text.count("timer 'patience': set at") == 4
-    assert (tmp_path / "page.html").read_text().count("proposes block 1 in round 1.") == 1
+    assert (tmp_path / "page.html").read_text().count("<em>Stall:</em>") == 1
 
 
 @pytest.mark.slow

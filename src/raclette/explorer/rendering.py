@@ -98,7 +98,7 @@ FILES = _load_static_files()
 def text_of(name: str) -> str:
     """Return the text of a static file such as "style.css", for self-contained pages."""
     stem, suffix = name.split(".")
-    hashed_name = next(key for key in FILES if key.startswith(f"{stem}-") and key.endswith(f".{suffix}"))
+    hashed_name = next(key for key in FILES if key.rpartition("-")[0] == stem and key.endswith(f".{suffix}"))
     return FILES[hashed_name].content.decode()
 
 

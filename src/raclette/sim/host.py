@@ -379,6 +379,16 @@ class Host:
 
     # Effects out
 
+    @property
+    def next_emission(self) -> int:
+        """The number that the node's next effects will get."""
+        return self._last_emission + 1
+
+    @property
+    def first_unreleased_emission(self) -> int:
+        """The number of the first emission that has not been carried out in full."""
+        return self._held_emissions[0][0] if self._held_emissions else self.next_emission
+
     def carry_out(self, effects: tuple[HostEffect, ...]) -> None:
         """Carry out effects in order, after those that an unfinished flush holds back."""
         self._last_emission += 1

@@ -14,6 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from raclette.chain.header import Header
+from raclette.engine.events import Event
 from raclette.node.host import Accepted, NewFinal, NewHead, Noted, Notice, Parcel
 from raclette.node.node import Node
 from raclette.node.wire import ConsensusMessage
@@ -95,10 +96,18 @@ def _inspect_engines(inspector: "Inspector", world: World, host: Host) -> None:
 
     def attach(bare: BareEngine) -> None:
         engine, handle = bare.engine, bare.engine.handle
-        engine.handle = lambda event: inspector.run_step(world.kernel.now, host.index, engine, handle, event)
+        engine.handle = lambda event: inspector.run_step(
+            world.kernel.now, host.index, engine, handle, event, host.next_emission
+        )
+
+    def restart_engine(failed: Event) -> None:
+        inspector.discard(host.index, failed)
+        restart(failed)
 
     if isinstance(host.node, Node):
         follow_engines(host.node, attach)
+        restart = host.node.restart_engine
+        host.node.restart_engine = restart_engine  # type: ignore[method-assign]
 
 
 class EventLog:
@@ -118,6 +127,8 @@ class EventLog:
     def record(self, time: int, node: int, what: str, detail: dict[str, Any]) -> None:
         """Log an event of the world, which has put the frame or header concerned, if any, into `World.subject`."""
         subject = self._world.subject
+        if what in ("crash", "failed") and (inspector := inspector_of(self._sink)):
+            inspector.withhold(node, self._world.hosts[node].first_unreleased_emission)
         self._emit(Entry(time, node, what, detail), (subject,) if isinstance(subject, Header) else subject)
 
     def _emit(self, entry: Entry, about: Frame | tuple[Header, ...] | None = None) -> None:

@@ -214,7 +214,7 @@ def _caption(config: "HuntConfig", coverage: "Coverage", rate: float) -> str:
 
 
 def _show(report: "HuntReport") -> None:
-    """Print a hunt's verdict, then its coverage and gaps, and then each finding."""
+    """Print a hunt's verdict, and then its findings, or else its coverage and gaps."""
     from raclette.lab.hunt.catching_up.faulty_responses import WRONG
     from raclette.lab.hunt.outcome import FORKS_AMONG
     from raclette.lab.report.names import counted
@@ -231,6 +231,9 @@ def _show(report: "HuntReport") -> None:
     else:
         remark("found", f"{counted(report.failures, 'failing run')} in {tried}", "green" if mutant else "red")
     show_choices(report.config.tactics, report.config.without)
+    if report.caught:
+        _show_findings(report)
+        return
     runs = ", ".join(f"{name} {count:,}" for name, count in coverage.tactics.most_common())
     remark("runs of each tactic:", runs, "dim")
     # Two kinds of counters get summary lines instead of table rows: the network sizes that the tactic `forks` has tried
@@ -253,41 +256,46 @@ def _show(report: "HuntReport") -> None:
     unreached = coverage.never
     reached = len(coverage.situations) - len(unreached)
     remark("situations:", f"{reached:,} of {len(coverage.situations):,} reached; --json names the others", "dim")
-    if not report.caught:
-        _show_untested(coverage)
-        _show_votes(coverage)
-        show_lemmas(coverage.protocol, report.config.without, coverage.reached)
-    _show_findings(report)
+    _show_untested(coverage)
+    _show_votes(coverage)
+    show_lemmas(coverage.protocol, report.config.without, coverage.reached)
 
 
 def _show_findings(report: "HuntReport") -> None:
-    """Print each finding's replay command. If it was saved, add its shrunk schedule and round-by-round `story`."""
-    for number, finding in enumerate(report.findings):
-        if number >= SHOWN_FINDINGS_MAX and not finding.shrunk:
-            continue
-        remark(f"seed {finding.seed}", f"({finding.tactic}) {finding.breach}", "red")
-        console.print(f"  replay: {finding.replay}", markup=False, soft_wrap=True)
+    """Print the saved findings, the simplest first, and then the replay commands of some others."""
+    from raclette.lab.hunt.hunter import simplicity
+
+    for number, finding in enumerate(sorted(report.findings, key=lambda each: (not each.shrunk, simplicity(each)))):
+        if number >= SHOWN_FINDINGS_MAX:
+            break
+        if finding.explanation:
+            _show_explanation(finding.explanation)
+        else:
+            remark(f"seed {finding.seed}", f"({finding.tactic}) {finding.shrunk_breach or finding.breach}", "red")
+        # Key events make the schedule unnecessary; the transcript has it.
+        schedule = [] if finding.explanation[2:] else finding.shrunk[:SHOWN_LINES_MAX]
+        for line in (*schedule, *finding.story):
+            console.print(f"    {line}", markup=False, highlight=False, soft_wrap=True)
+        console.print(f"replay: {finding.replay}", markup=False, soft_wrap=True)
         if finding.unwritten:  # the error that prevented saving it
-            console.print(f"  not written: {finding.unwritten}", markup=False, soft_wrap=True)
+            console.print(f"not written: {finding.unwritten}", markup=False, soft_wrap=True)
         if finding.folder:
-            console.print(
-                f"  shrunk in {finding.tries} runs, in {finding.folder}: replay.json, transcript.txt, diagram.svg",
-                markup=False,
-            )
+            files = f"{finding.folder}: replay.json, transcript.txt, diagram.svg"
+            console.print(f"shrunk in {finding.tries} runs, in {files}", markup=False, soft_wrap=True)
             if finding.shrink_timed_out:
                 limit = f"{report.config.shrink_seconds:g} s"
-                remark("  shrinking ran out of time", f"after {limit}; raise --shrink for a shorter replay", "yellow")
-            for line in finding.shrunk[:SHOWN_LINES_MAX]:
-                console.print(f"    {line}", markup=False)
-            for line in finding.story:
-                console.print(f"    {line}", markup=False, highlight=False, soft_wrap=True)
-            if finding.shrunk_breach is not None and str(finding.shrunk_breach) != str(finding.breach):
-                console.print(f"    in the shrunk run: {finding.shrunk_breach}", markup=False, soft_wrap=True)
+                remark("shrinking ran out of time", f"after {limit}; raise --shrink for a shorter replay", "yellow")
             shrunk_file = quote(str(Path(finding.folder, "replay.json")))
             command = f"raclette hunt {report.config.protocol} --replay {shrunk_file} --explore"
-            console.print(f"  inspect each step: {command}", markup=False, soft_wrap=True)
-    if report.findings:
-        console.print("see it happen: the replay with --explore", markup=False)
+            console.print(f"see why: {command}", markup=False, soft_wrap=True)
+    if not any(finding.folder for finding in report.findings):
+        console.print("see why: the replay with --explore", markup=False)
+
+
+def _show_explanation(lines: Sequence[str]) -> None:
+    """Print a finding's headline, key events and conclusion."""
+    for number, line in enumerate(lines):
+        console.print(line, style=None if number else "red", markup=False, highlight=False, emoji=False, soft_wrap=True)
 
 
 def _show_untested(coverage: "Coverage") -> None:
@@ -330,7 +338,7 @@ def replay_run(config: "HuntConfig", replay: str, playback: PlaybackFile | None,
     """
     from raclette.lab.hunt import Replay, keep_finding, read_replay, run_schedule, tactic_of
     from raclette.lab.hunt.checked_lemmas import recording_lemmas
-    from raclette.lab.hunt.finding import with_last_states
+    from raclette.lab.hunt.finding import with_explanation, with_last_states
     from raclette.lab.hunt.trial import draw_schedule
     from raclette.sim.inspection.inspector import Inspector
     from raclette.sim.measured_code import measured_code
@@ -369,6 +377,7 @@ def replay_run(config: "HuntConfig", replay: str, playback: PlaybackFile | None,
                 )
             inspector = recorder.inspector
             playback.show(film_finding(replayed, outcome, recorder, command))
+    outcome = with_explanation(outcome, replayed.schedule, inspector)
     outcome = replace(with_last_states(outcome, inspector), reached=outcome.reached | lemmas_run)
     _show_replay(config, replayed, outcome, playback, json)
     if config.out is not None:
@@ -400,6 +409,7 @@ def _show_replay(
                 "digest": outcome.digest,
                 "excused": list(outcome.excused),
                 "story": list(outcome.story),
+                "explanation": list(outcome.explanation),
                 "last_states": list(outcome.last_states),
                 "unplayed": list(outcome.unplayed),
                 "last_step_played": outcome.played[-1] if outcome.played else None,
@@ -409,6 +419,8 @@ def _show_replay(
             }
         )
         return
+    if outcome.explanation[1:]:  # a headline alone would only repeat the breach below
+        _show_explanation(outcome.explanation)
     for line in replayed.schedule.describe():
         console.print(line, markup=False)
     show_choices(replayed.tactics, replayed.without)

@@ -10,9 +10,9 @@
 | `texts` | display texts for messages, faults and violated properties |
 | `narration` | narrate the run and pick its turning points |
 | `contents` | summarise the transactions of each block |
-| `inspection` | the data of the inspector, which steps through one replica's events |
+| `inspection` | the data of the step panel, and of a finding's screen |
 | `run` | build a film from the simulator's report |
-| `page` | render `templates/film.html` with `static/film.css`, `static/film-*.js` and the scenes |
+| `page` | render `templates/film*.html` with `static/film*.css`, `static/film-*.js` and the scenes |
 """
 
 from raclette.explorer.film.page import Film, draw_film

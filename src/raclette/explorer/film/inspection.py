@@ -1,19 +1,23 @@
-"""The data of a film's inspector, in which a reader steps through one replica's events."""
+"""The data of the step panel, which every film has, and of a finding's screen."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any
 
-from raclette.explorer.film.scenes import Actor, Broken
-from raclette.primitives.units import MICROSECOND, MILLISECOND
-from raclette.sim.inspection.inspector import Change, Inspector, Step
+from raclette.primitives.units import MICROSECOND
+from raclette.sim.inspection.explanation import Explanation, Mark
+from raclette.sim.inspection.facts import Topic
+from raclette.sim.inspection.inspector import Change
+from raclette.sim.inspection.reading import Reading
+from raclette.sim.log import short_hash
+
+# A block's branch, which gives it its row and colour: below the conflict, on one of its two sides, or off to the side.
+TRUNK, FIRST, SECOND, ASIDE = range(4)
 
 
-def inspector_data(
-    inspector: Inspector, actors: Sequence[Actor], broken: Sequence[Broken], rename: Callable[[str], str] = str
-) -> dict[str, Any]:
-    """Return what `static/film-inspector.js` reads; only a notice if there are no steps. `rename` edits each text."""
-    inspector.finish()
-    if not inspector.steps:
+def inspector_data(run: Reading, explanation: Explanation | None = None) -> dict[str, Any]:
+    """Return what `static/film-inspector.js` reads, with a finding's `screen`; only a notice if there are no steps."""
+    inspector = run.inspector
+    if not run.steps:
         return {"notice": inspector.notice}
     numbers: dict[str, int] = {}  # most texts recur, so steps refer to them by number
 
@@ -23,42 +27,130 @@ def inspector_data(
     def pairs(changes: Sequence[Change]) -> list[list[int]]:
         return [[number_of(change.path), number_of(change.after)] for change in changes]
 
-    def row(step: Step) -> list[Any]:
-        effects = [number_of(effect) for effect in step.effects]
-        changes = None if step.changes is None else pairs(step.changes)
-        time, remark = step.time // MICROSECOND, number_of(step.remark)
-        return [time, number_of(step.event), effects, changes, pairs(step.timers), remark]
+    def words(at: int) -> tuple[str, ...]:
+        step, others = run.steps[at], run.deeds(at)
+        # Of several votes the last is the most advanced.
+        has_only_votes = not (step.decided or step.is_outage or any(said.proposes for said in run.news[at]))
+        first = others.pop(-1 if has_only_votes else 0)
+        remark = f"It also {', '.join(others)}. {step.remark}" if others else step.remark
+        return f"{run.names([step.node])} {first}", run.reason(at), step.event, remark
 
-    liars = {node for node, actor in enumerate(actors) if actor.lie}
-    shown = {node: replica for node, replica in inspector.replicas.items() if replica.steps}
-    replicas = [
-        {"name": replica.name, "lies": node in liars, "steps": [row(step) for step in replica.steps]}
-        for node, replica in shown.items()
+    steps = [
+        {
+            "time": step.time // MICROSECOND,
+            "node": step.node,
+            "words": [number_of(text) for text in words(at)],
+            "effects": [number_of(effect) for effect in step.effects],
+            "state": None if step.changes is None else pairs(step.changes),
+            "timers": pairs(step.timers),
+            "cause": run.causes[at],
+            "routine": at in run.routine,
+        }
+        for at, step in enumerate(run.steps)
     ]
-    honest_steps = [step for step in inspector.steps if step.node not in liars] or inspector.steps
-    culprit = _breaking_step(inspector.steps, broken[0]) if broken else None
-    # A stall ends with retransmissions; what matters is the last change before them.
-    changing = [step for step in honest_steps if step.changes] or honest_steps
-    opening = culprit or changing[-1 if broken else 0]
-    position = next(number for number, step in enumerate(shown[opening.node].steps) if step is opening)
     return {
         "notice": inspector.notice,
-        "texts": [rename(text) for text in numbers],
-        "replicas": replicas,
-        "opening": [list(shown).index(opening.node), position],
-        "broke": broken[0].checker if culprit else "",
+        "texts": list(numbers),
+        "letters": run.letters | ({run.genesis: "genesis"} if run.genesis else {}),
+        "replicas": [
+            {"name": replica.name, "lies": node in run.liars, "own": replica.own_paths}
+            for node, replica in inspector.replicas.items()
+        ],
+        "steps": steps,
+        "opening": 0 if explanation is None else explanation.opening,
+        "screen": explanation and _screen_data(run, explanation),
     }
 
 
-def _breaking_step(steps: Sequence[Step], violation: Broken) -> Step | None:
-    """Return the step at which the violation was found; None if there is none, as in a stall."""
-    if violation.checker == "exception":
-        return next((step for step in reversed(steps) if step.has_raised), None)
-    if violation.checker == "liveness" or violation.time < 0:
-        return None
-    # Runs of whole nodes round the time down to a millisecond.
-    moment = range(violation.time, violation.time + MILLISECOND)
-    near = [step for step in steps if step.node == violation.node and step.time in moment]
-    if near and near[-1] is steps[-1]:  # the violation ended the run
-        return near[-1]
-    return max(near, key=lambda step: len(step.effects), default=None)
+def _screen_data(run: Reading, explanation: Explanation) -> dict[str, Any]:
+    """Return what `static/film-screen.js` draws."""
+    key_steps = {event.step for event in explanation.events} | {explanation.opening}
+    drawn = [number for number in range(len(run.steps)) if number not in run.routine or number in key_steps]
+    return {
+        "title": explanation.title,
+        "headline": explanation.headline,
+        "conclusion": explanation.conclusion,
+        "roundName": run.facts.round_name,
+        "events": [{"step": event.step, "text": event.text} for event in explanation.events],
+        "cards": _cards(run, explanation),
+        "marks": [_mark(run, number) for number in drawn],
+    }
+
+
+def _cards(run: Reading, explanation: Explanation) -> list[dict[str, Any]]:
+    """Return a card for each block, and for each kind and round of signatures without a block, by their first step."""
+    named = [mark for event in explanation.events for mark in event.marks]
+
+    def row(topic: Topic) -> dict[str, Any]:
+        def places(marks: Sequence[Mark]) -> list[int]:
+            return sorted({place for mark in marks if mark.topic == topic for place in mark.places})
+
+        seats = sorted(run.signers[topic].items())
+        return {**topic._asdict(), "seats": seats, "named": places(named), "red": places(explanation.conflict)}
+
+    rows: dict[str, list[dict[str, Any]]] = {block: [] for block in run.seen_at}
+    loose = []
+    for topic, signers in run.signers.items():
+        if topic.round is None and all(mark.topic != topic for mark in named):
+            continue  # such as a checkpoint, which decides nothing
+        if topic.block:
+            rows.get(topic.block, []).append(row(topic))  # genesis has no card
+        else:
+            loose.append({"step": min(signers.values()), "block": "", "rows": [row(topic)]})
+    finals: dict[str, dict[int, int]] = {block: {} for block in rows}
+    for number, step in enumerate(run.steps):
+        for decision in step.decided.values() if step.node not in run.liars else ():
+            finals.get(decision.block, {}).setdefault(step.node, number)
+    branches = _branches(run, explanation.blocks or [block for block in finals if finals[block]][-1:])
+    blocks = [
+        {
+            "step": step,
+            "block": block,
+            "parent": _parent_of(run, block),
+            "branch": branches.get(block, ASIDE),
+            "final": sorted(finals[block].items()),
+            "rows": rows[block],
+        }
+        for block, step in run.seen_at.items()
+    ]
+    return sorted([*blocks, *loose], key=lambda card: card["step"])
+
+
+def _parent_of(run: Reading, block: str) -> str:
+    """Return the parent's short hash, or "genesis"; "" if no message has shown the block's header."""
+    if (header := run.facts.headers.get(block)) is None:
+        return ""
+    return "genesis" if header.number == 1 else short_hash(header.parent_hash)
+
+
+def _branches(run: Reading, tips: Sequence[str]) -> dict[str, int]:
+    sides = [{tip, *run.branch(tip)} for tip in tips]
+    if len(sides) < 2 or sides[0] <= sides[1] or sides[1] <= sides[0]:
+        return dict.fromkeys(sorted(set().union(*sides)), TRUNK) | dict.fromkeys(tips, FIRST)
+    return {
+        block: TRUNK if block in sides[0] & sides[1] else FIRST if block in sides[0] else SECOND
+        for block in sorted(sides[0] | sides[1])
+    }
+
+
+def _mark(run: Reading, number: int) -> dict[str, Any]:
+    """Return a step's symbol in the diagram of messages. `sender` is the place that delivered its message, or -1."""
+    step, news = run.steps[number], run.news[number]
+    topics = [said.topic for said in news] or [said.topic for said in filter(None, [step.received])]
+    blocks = [each.block for each in step.decided.values()][-1:] or [topic.block for topic in topics[:1]]
+    shape = (
+        "final" if step.decided else "proposal" if any(said.proposes for said in news) else "word" if news else "dot"
+    )
+    label = "final" if step.decided else ", ".join(dict.fromkeys(said.topic.kind for said in news))
+    if step.is_outage or step.has_raised:
+        shape, label = "outage", "raises" if step.has_raised else "restart" if step.is_start else "crash"
+    rounds = [said.topic.round for said in news if said.topic.round is not None and step.node not in run.liars]
+    return {
+        "step": number,
+        "shape": shape,
+        "label": label,
+        "block": next(iter(blocks), ""),
+        "round": min(rounds, default=None),
+        "sender": run.place_of(step.peer),
+        "about": step.received.topic.block if step.received else "",
+    }

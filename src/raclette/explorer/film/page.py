@@ -10,10 +10,12 @@ embedded data is escaped, so user input cannot become markup.
 - A `Step` is a sentence of the narration. Those with an importance of at least `Weight.TURN` are *turning points*.
 """
 
+import re
 from base64 import b64encode
 from bisect import bisect
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from hashlib import sha256
 from typing import Any
 
@@ -57,7 +59,7 @@ class Film:
     quorum: int = 0  # the votes that decide, where each validator has one; otherwise 0
     inspection: Mapping[str, Any] = field(default_factory=dict)  # from `inspector_data`
     story: Sequence[str] = ()  # the run round by round
-    is_finding: bool = False  # whether the reader looks for a bug, and so gets the inspector first
+    is_finding: bool = False  # whether the reader looks for a bug, and so gets the finding's screen
 
 
 # Script files in dependency order.
@@ -67,20 +69,22 @@ SCRIPT_PARTS = ("run", "map", "lines", "chain", "time", "input")
 def draw_film(film: Film) -> str:
     """Render the film as HTML."""
     turns = [step for step in film.steps if step.weight >= Weight.TURN]
-    data = _script_data(film)
-    style, icon = text_of("film.css"), text_of("icon.svg")
-    script = "\n".join(text_of(f"film-{part}.js") for part in SCRIPT_PARTS)
+    has_screen = bool(film.inspection.get("screen"))
+    data = {"missed": 0} if has_screen else _script_data(film)
+    style, icon = text_of("film.css") + text_of("film-steps.css"), text_of("icon.svg")
+    script = "\n".join(text_of(f"film-{part}.js") for part in (("screen",) if has_screen else SCRIPT_PARTS))
     inspector_script = text_of("film-inspector.js")
     # The page's Content Security Policy allows only the scripts with these hashes.
     hashes = [b64encode(sha256(each.encode()).digest()).decode() for each in (script, inspector_script)]
     return (
         make_environment()
-        .get_template("film.html")
+        .get_template("film-finding.html" if has_screen else "film.html")
         .render(
             film=film,
             turns=turns[:LISTED_MAX],
             more=max(0, len(turns) - LISTED_MAX),
             weight=Weight,
+            with_letters=partial(_with_letters, film.inspection),
             moment=moment,
             picture=_draw_static_diagram(film),
             missed=data["missed"],
@@ -93,6 +97,13 @@ def draw_film(film: Film) -> str:
             policy=" ".join(f"'sha256-{each}'" for each in hashes),
         )
     )
+
+
+def _with_letters(inspection: Mapping[str, Any], text: str) -> list[tuple[str, str, int]]:
+    """Split a text into pieces, each with a letter and a branch if it is a block's hash."""
+    branches = {card["block"]: card.get("branch") for card in inspection["screen"]["cards"]}
+    pieces = re.split(r"\b([0-9a-f]{12})\b", text)
+    return [(piece, inspection["letters"].get(piece, ""), branches.get(piece) or 0) for piece in pieces]
 
 
 def _embedded(data: Mapping[str, Any]) -> str:

@@ -32,6 +32,7 @@ from raclette.explorer.film.texts import format_duration
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols import declaration_of
 from raclette.protocols.committee import Committee
+from raclette.sim.inspection.reading import Reading
 from raclette.sim.record import RunRecord
 from raclette.sim.simulate import Simulation
 
@@ -83,7 +84,9 @@ def film_run(
         facts=_facts(report, record),
         contents=contents,
         quorum=quorum,
-        inspection=inspector_data(recorder.inspector, scenes.actors, violations),
+        inspection=inspector_data(
+            Reading(recorder.inspector, {at for at, actor in enumerate(scenes.actors) if actor.lie})
+        ),
     )
 
 

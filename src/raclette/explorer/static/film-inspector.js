@@ -1,29 +1,37 @@
-// The film's inspector: one replica's events, each with its effects, the state after it, and the pending timers.
+// The step panel: one event of one replica in a line, with its cause, the state after it, its effects and the timers.
 // `film/inspection.py` writes the data. Its strings are inserted only as text, never as HTML.
+// The panel announces each step by the event "step" on the document, and shows the step of an event "choose".
 
 /** @typedef {[path: number, value: number][]} Changes Indexes into `texts`; the value -1 removes a row. */
-/** @typedef {[number, number, number[], Changes | null, Changes, number]} EncodedStep */
-/** @typedef {{time: number, event: string, effects: string[], state: Changes | null, timers: Changes, remark: string}} Step */
+/**
+ * @typedef {object} Step
+ * @property {number} time
+ * @property {number} node
+ * @property {[line: number, reason: number, event: number, remark: number]} words
+ * @property {number[]} effects
+ * @property {Changes | null} state
+ * @property {Changes} timers
+ * @property {number | null} cause
+ * @property {boolean} routine
+ */
 /** @typedef {{value?: string, before?: string, since: number}} Row */
+/** @typedef {{events: {step: number}[], cards: {block: string, branch?: number}[]}} Screen */
 
-const LISTED_MAX = 200;
+const PACE_MS = { first: 700, min: 50, max: 3_000 };
 
 /** @param {string} name */
 const part = name => /** @type {HTMLInputElement} */ (document.getElementById(`inspector-${name}`));
 
-/** @type {{texts: string[], replicas: {name: string, lies: boolean, steps: EncodedStep[]}[], opening: number[], broke: string}} */
-const data = JSON.parse(part("data").textContent ?? "");
-const { texts } = data;
-const replicas = data.replicas.map(replica => ({ ...replica, steps: replica.steps.map(decode) }));
-let [chosen, position] = data.opening;
-
 /**
- * @param {EncodedStep} encoded
- * @returns {Step}
+ * @type {{texts: string[], letters: Record<string, string>, replicas: {name: string, lies: boolean, own: string[]}[],
+ *   steps: Step[], opening: number, screen: Screen | null}}
  */
-function decode([time, event, effects, state, timers, remark]) {
-  return { time, event: texts[event], effects: effects.map(each => texts[each]), state, timers, remark: texts[remark] };
-}
+const { texts, letters, replicas, steps, opening, screen } = JSON.parse(part("data").textContent ?? "");
+const branches = new Map(screen?.cards.map(card => [card.block, card.branch]));
+const keySteps = screen?.events.map(event => event.step) ?? [];
+let position = opening;
+let pace = PACE_MS.first;
+let player = 0;
 
 /**
  * @param {string} tag
@@ -35,29 +43,41 @@ function element(tag, ...children) {
   return made;
 }
 
-/** @param {Step} step */
-const timeOf = step => `${(step.time / 1e6).toFixed(4)} s`;
+/**
+ * Returns a text's pieces, with a letter for each block's hash.
+ * @param {string} text
+ */
+function lettered(text) {
+  const short = text.replace(/genesis \(([0-9a-f]{12})\)/g, "$1");
+  return short.split(/\b([0-9a-f]{12})\b/).map(piece => {
+    if (!Object.hasOwn(letters, piece)) return piece;
+    const className = `letter branch-${branches.get(piece) ?? 0}`;
+    return Object.assign(element("b", letters[piece]), { className, title: piece });
+  });
+}
 
-/** Returns the positions of the steps that pass both filters. */
+/** Returns the numbers of the steps that pass the filters. A search includes the routine steps. */
 function matching() {
   const wanted = part("search").value.trim().toLowerCase();
-  const skipsIdle = part("busy").checked;
-  return replicas[chosen].steps.flatMap((step, number) => {
-    const changes = (step.state ?? []).flat().map(each => texts[each] ?? "");
-    if (skipsIdle && step.state?.length === 0) return [];
-    return [step.event, ...step.effects, ...changes].some(text => text.toLowerCase().includes(wanted)) ? [number] : [];
+  const node = part("replica")?.value ?? "";
+  return steps.flatMap((step, number) => {
+    if (node && step.node !== Number(node)) return [];
+    if (!wanted) return !step.routine || part("routine").checked || keySteps.includes(number) ? [number] : [];
+    const said = [...step.words, ...step.effects, ...(step.state ?? []).flat()].map(each => texts[each] ?? "");
+    const text = said.join("\n").replace(/\b[0-9a-f]{12}\b/g, hash => letters[hash] ?? hash);
+    return `${text}\n${said.join("\n")}`.toLowerCase().includes(wanted) ? [number] : [];
   });
 }
 
 /**
- * Returns the rows after the current step, with those that it has removed.
+ * Returns the rows of the current step's replica, with those that the step has removed; its changes come first.
  * @param {"state" | "timers"} kind
  */
 function rowsOf(kind) {
   /** @type {Map<string, Row>} */
   const rows = new Map();
-  replicas[chosen].steps.slice(0, position + 1).forEach((step, since) => {
-    for (const [path, value] of step[kind] ?? []) {
+  steps.slice(0, position + 1).forEach((step, since) => {
+    for (const [path, value] of step.node === steps[position].node ? (step[kind] ?? []) : []) {
       rows.set(texts[path], { value: texts[value], before: rows.get(texts[path])?.value, since });
     }
   });
@@ -85,53 +105,84 @@ function linkTo(number, ...label) {
 /** @param {[string, Row]} row */
 function drawRow([path, { value, before, since }]) {
   const cell = element("dd");
-  const line = element("div", element("dt", path), cell);
+  const line = element("div", element("dt", ...lettered(path.replace(/^core\./, ""))), cell);
   if (since === position) {
     line.className = "changed";
-    if (before !== undefined) cell.append(element("del", before), " → ");
-    cell.append(element("ins", value ?? "(gone)"));
+    if (before !== undefined) cell.append(element("del", ...lettered(before)), " → ");
+    cell.append(element("ins", ...lettered(value ?? "(gone)")));
   } else {
-    cell.append(value ?? "", " ", since ? linkTo(since, `since step ${since + 1}`) : "");
+    cell.append(...lettered(value ?? ""), " ", before === undefined ? "" : linkTo(since, `since step ${since + 1}`));
   }
   return line;
 }
 
-function drawList() {
-  const { steps } = replicas[chosen];
-  const found = matching();
-  const first = Math.max(0, found.findLastIndex(number => number <= position) - LISTED_MAX / 2);
-  const listed = found.slice(first, first + LISTED_MAX);
-  const list = part("list");
-  const items = listed.map(number => {
-    const step = steps[number];
-    const link = linkTo(number, element("span", `${number + 1} · ${timeOf(step)}`), " ", step.event);
-    link.tabIndex = -1;
-    if (number === position) link.setAttribute("aria-current", "step");
-    return element("li", link);
-  });
-  list.replaceChildren(...items);
-  list.scrollTop = (items[listed.findLastIndex(number => number <= position)]?.offsetTop ?? 0) - list.clientHeight / 2;
-  const cut = listed.length < found.length ? `; the nearest ${listed.length} are listed` : "";
-  part("count").textContent = `${found.length} of ${steps.length} steps match${cut}.`;
+/**
+ * @param {string} name
+ * @param {HTMLElement[]} rows
+ */
+function fillFold(name, rows) {
+  part(name).replaceChildren(...rows);
+  part(`${name}-count`).textContent = String(rows.length);
+}
+
+/** @param {Step} step */
+function drawState(step) {
+  const { name, own } = replicas[step.node];
+  const rows = step.state ? rowsOf("state") : [];
+  /** @param {[string, Row]} row */
+  const rank = ([path]) =>
+    own.findIndex(each => [path, path.slice(0, each.length + 1).replace(/[.[]$/, "")].includes(each));
+  const first = rows.filter(row => rank(row) >= 0).sort((a, b) => rank(a) - rank(b));
+  part("owner").textContent = name;
+  part("own").replaceChildren(...first.map(drawRow));
+  fillFold("state", rows.filter(row => rank(row) < 0).map(drawRow));
+  fillFold("timers", rowsOf("timers").map(drawRow));
 }
 
 /** @param {number | undefined} number The step to show; without one, the current step stays. */
 function show(number) {
   position = number ?? position;
-  const { name, lies, steps } = replicas[chosen];
   const step = steps[position];
-  const isCulprit = data.broke && chosen === data.opening[0] && position === data.opening[1];
-  part("replica").value = String(chosen);
-  part("liar").hidden = !lies;
-  part("place").textContent = `Step ${position + 1} of ${steps.length}, at ${timeOf(step)}`;
-  part("broke").textContent = isCulprit ? `The check “${data.broke}” failed here.` : "";
-  part("event").textContent = `${name} ${step.event}`;
-  part("effects").replaceChildren(...step.effects.map(effect => element("li", effect)));
-  part("remark").textContent = step.remark;
-  part("timers").replaceChildren(...rowsOf("timers").map(drawRow));
-  part("no-timer").hidden = part("timers").hasChildNodes();
-  part("state").replaceChildren(...(step.state ? rowsOf("state").map(drawRow) : []));
-  drawList();
+  const [line, reason, event, remark] = step.words.map(each => texts[each]);
+  const cause = step.cause === null ? lettered(reason) : [linkTo(step.cause, ...lettered(reason))];
+  const effects = step.effects.map(each => texts[each]);
+  // On the kit, an effect ends with the file and line that have caused it.
+  const callers = new Set(effects.map(effect => effect.match(/\(([^\s()]+\.py:\d+)\)$/)?.[1]).filter(Boolean));
+  part("liar").hidden = !replicas[step.node].lies;
+  part("slider").value = String(position);
+  part("place").textContent = `step ${position + 1} of ${steps.length} · ${(step.time / 1e6).toFixed(3)} s`;
+  part("line").replaceChildren(...lettered(line));
+  part("cause").replaceChildren(...(reason ? ["on ", ...cause] : []));
+  part("remark").replaceChildren(...lettered(remark), callers.size ? ` Code: ${[...callers].join(", ")}` : "");
+  fillFold(
+    "effects",
+    [event, ...effects].map(text => element("li", ...lettered(text))),
+  );
+  drawState(step);
+  document.dispatchEvent(new CustomEvent("step", { detail: position }));
+}
+
+function play() {
+  const next = matching().find(number => number > position);
+  show(next);
+  player = next === undefined ? 0 : window.setTimeout(play, pace);
+  part("play").textContent = player ? "Pause" : "Play";
+}
+
+function togglePlaying() {
+  if (player) {
+    clearTimeout(player);
+    player = 0;
+    part("play").textContent = "Play";
+    return;
+  }
+  if (!matching().some(number => number > position)) position = 0;
+  play();
+}
+
+/** @param {number} factor */
+function changePace(factor) {
+  pace = Math.min(PACE_MS.max, Math.max(PACE_MS.min, pace * factor));
 }
 
 /** @type {Record<string, () => void>} */
@@ -140,38 +191,62 @@ const MOVES = {
   ArrowRight: () => show(matching().find(number => number > position)),
   Home: () => show(matching().at(0)),
   End: () => show(matching().at(-1)),
+  " ": togglePlaying,
+  n: () => show(keySteps.find(number => number > position) ?? keySteps[0]),
+  "+": () => changePace(1 / 2),
+  "-": () => changePace(2),
 };
 
 function chooseReplica() {
-  const { time } = replicas[chosen].steps[position];
-  chosen = Number(part("replica").value);
-  const sameMoment = replicas[chosen].steps.findLastIndex(step => step.time <= time);
-  show(Math.max(0, sameMoment));
+  const found = matching();
+  show(found.findLast(number => number <= position) ?? found[0]);
+}
+
+function countMatches() {
+  part("count").textContent = part("search").value.trim() && `${matching().length} of ${steps.length} steps match.`;
+}
+
+/** Shows the last step up to the time in seconds that the address names, as in "#1.5". */
+function followAddress() {
+  const time = Number.parseFloat(location.hash.slice(1)) * 1e6;
+  if (time >= 0)
+    show(
+      Math.max(
+        0,
+        steps.findLastIndex(step => step.time <= time),
+      ),
+    );
 }
 
 /** @param {KeyboardEvent} event */
 function press(event) {
-  event.stopPropagation(); // the film listens to the same keys
-  const isTyping = event.target === part("search") || event.target === part("replica");
-  if (isTyping || event.ctrlKey || event.metaKey || event.altKey || !MOVES[event.key]) return;
+  event.stopPropagation(); // a simulation's film listens to the same keys
+  const target = /** @type {HTMLElement} */ (event.target);
+  const move = MOVES[event.key === "N" ? "n" : event.key];
+  const isTaken = target.matches(`[type=search], select${event.key === " " ? ", button, summary, input" : ""}`);
+  if (isTaken || event.ctrlKey || event.metaKey || event.altKey || !move) return;
   event.preventDefault();
-  MOVES[event.key]();
+  move();
   if (document.activeElement === document.body) part("step").focus({ preventScroll: true });
 }
 
-part("replica").append(
+part("replica")?.append(
   ...replicas.map(({ name, lies }, number) => new Option(lies ? `${name} (Byzantine)` : name, String(number))),
 );
-part("replica").addEventListener("change", chooseReplica);
+part("replica")?.addEventListener("change", chooseReplica);
+part("play").addEventListener("click", togglePlaying);
 part("back").addEventListener("click", MOVES.ArrowLeft);
 part("on").addEventListener("click", MOVES.ArrowRight);
-part("opening").addEventListener("click", () => {
-  [chosen, position] = data.opening;
-  show(position);
+part("slider").addEventListener("input", () => show(Number(part("slider").value)));
+part("search").addEventListener("input", countMatches);
+part("search").addEventListener("keydown", ({ key }) => {
+  if (key === "Enter") show(matching().find(number => number > position) ?? matching()[0]);
 });
-part("search").addEventListener("input", drawList);
-part("busy").addEventListener("change", drawList);
-part("panel").addEventListener("keydown", press);
-part("panel").hidden = false;
+document.addEventListener("choose", event => show(/** @type {CustomEvent<number>} */ (event).detail));
+for (const each of document.querySelectorAll(".stepping[hidden]")) each.removeAttribute("hidden");
+(screen ? document.body : part("panel")).addEventListener("keydown", press);
 show(position);
-if (document.body.classList.contains("finding")) part("step").focus({ preventScroll: true });
+if (screen) {
+  window.addEventListener("hashchange", followAddress);
+  followAddress();
+}

@@ -12,9 +12,11 @@ from raclette.explorer.film.narration import narrate
 from raclette.explorer.film.run import quorum_of, summarise_violations
 from raclette.explorer.film.scenes import Actor, Broken
 from raclette.explorer.film.texts import what_broke
-from raclette.lab.hunt.finding import Replay
+from raclette.lab.hunt.finding import Replay, explain_outcome
 from raclette.lab.hunt.outcome import Outcome
 from raclette.lab.hunt.tactic import Schedule
+from raclette.lab.mutants import find_mutant
+from raclette.sim.inspection.reading import Reading
 from raclette.sim.liars import LIARS
 
 
@@ -33,18 +35,20 @@ def film_finding(replay: Replay, outcome: Outcome, recorder: FilmRecorder, comma
     quorum = quorum_of(schedule.protocol, schedule.places) if _has_equal_votes(schedule) else 0
     scenes = recorder.scenes(actors, max(recorder.now, *(breach.time for breach in outcome.breaches), 1))
     headline = what_broke(broken[0].checker) if broken else "Nothing broke"
-    planted = f" with the bug {replay.mutant} planted in it" if replay.mutant else ""
+    mutant = replay.mutant and find_mutant(schedule.protocol, replay.mutant)
+    planted = f", with the planted bug {replay.mutant}: {mutant.title}" if mutant else ""
+    run = Reading(recorder.inspector, schedule.lies, outcome.letters)
     return Film(
         title=f"{schedule.protocol}, seed {schedule.seed}: {headline[0].lower()}{headline[1:]}",
         scenes=scenes,
         steps=narrate(scenes, broken, quorum),
         broken=broken,
-        intro=f"A random run of the hunt: {schedule.protocol}{planted}.",
+        intro=f"{schedule.protocol}, seed {schedule.seed} of the hunt{planted}.",
         outcome=[*summarise_violations(broken)] or ["Nothing broke."],
         command=command,
         facts={f"What was tried, {number}": line for number, line in enumerate(schedule.describe(), 1)},
         quorum=quorum,
-        inspection=inspector_data(recorder.inspector, actors, broken, outcome.with_letters),
+        inspection=inspector_data(run, explain_outcome(outcome, run)),
         story=outcome.story,
         is_finding=bool(broken and recorder.inspector.steps),
     )

@@ -22,7 +22,9 @@ from raclette.lab.hunt.tactics import find_tactic
 from raclette.lab.hunt.trial import run_schedule
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.sim.diagram import NODES_MAX, Broken, Diagram, around, before_fork
+from raclette.sim.inspection.explanation import Explanation, explain
 from raclette.sim.inspection.inspector import Inspector, Step
+from raclette.sim.inspection.reading import Reading
 from raclette.sim.log import Entry
 from raclette.store.text_files import read_json
 
@@ -93,8 +95,27 @@ def write_finding(folder: Path, replay: Replay, heading: Sequence[str]) -> Outco
     entries: list[Entry] = []
     inspector = Inspector(entries.append)
     outcome = run_schedule(replay.tactic, replay.schedule, replay.mutant, inspector, without=replay.without)
+    outcome = with_explanation(outcome, replay.schedule, inspector)
     keep_finding(folder, replay, outcome, entries, heading, inspector=inspector)
     return outcome
+
+
+def explain_outcome(outcome: Outcome, run: Reading) -> Explanation | None:
+    """Explain the earliest violation; None without one, or without recorded steps."""
+    if not outcome.breaches or not run.steps:
+        return None
+    first = min(outcome.breaches, key=lambda breach: (breach.time < 0, breach.time))
+    detail = first.detail + (f" ({first.where})" if first.where else "")
+    return explain(run, first.checker, detail, first.time, first.node, first.witnesses)
+
+
+def with_explanation(outcome: Outcome, schedule: Schedule, inspector: Inspector) -> Outcome:
+    """Add a failed run's explanation, and a letter for each of its blocks."""
+    run = Reading(inspector, schedule.lies, outcome.letters)
+    if (explanation := explain_outcome(outcome, run)) is None:
+        return outcome
+    outcome = replace(outcome, letters=run.letters)
+    return replace(outcome, explanation=tuple(map(outcome.only_letters, explanation.lines())))
 
 
 def with_last_states(outcome: Outcome, inspector: Inspector) -> Outcome:
@@ -154,6 +175,8 @@ def transcript(
     lines += [f"  {outcome.with_letters(str(breach))}" for breach in outcome.breaches] or ["  nothing"]
     for breach in outcome.breaches:
         lines += [f"    {line}" for line in breach.traceback.splitlines()]
+    if outcome.explanation[1:]:
+        lines += ["", "Key events", *(f"  {line.strip()}" for line in outcome.explanation[1:])]
     if outcome.story:
         lines += ["", "Round by round", *(f"  {line}" for line in outcome.story)]
     lines += ["", "What happened"]

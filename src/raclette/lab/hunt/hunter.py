@@ -24,7 +24,7 @@ from raclette.lab.hunt.finding import REPLAY, Replay, write_finding
 from raclette.lab.hunt.invariant_names import check_invariants, invariant_names
 from raclette.lab.hunt.ledger_seeds import SEEDS_PER_LEDGER, first_seed_of, ledger_of_seed
 from raclette.lab.hunt.omitted import without_options
-from raclette.lab.hunt.outcome import DIED, EXCEPTION, NARRATED, TIMEOUT, Breach, Outcome
+from raclette.lab.hunt.outcome import DIED, EXCEPTION, NARRATED, SIMPLEST_FIRST, TIMEOUT, Breach, Outcome
 from raclette.lab.hunt.pool import run_seeds
 from raclette.lab.hunt.shrink import Shrinker, drop_unplayed
 from raclette.lab.hunt.tactic import Schedule
@@ -36,7 +36,7 @@ from raclette.protocols import find_protocol
 from raclette.system.shell import quote
 from raclette.system.usage import usable_cores
 
-# Number of different checkers whose first failing seed is shrunk and written to files.
+# Number of different checkers whose simplest failing seed is shrunk and written to files.
 FINDINGS_MAX = 3
 SHRINK_SECONDS = 30.0  # default wall-clock limit for shrinking one finding
 # Failing seeds that a report lists one by one.
@@ -122,6 +122,7 @@ class Finding:
     shrink_timed_out: bool = False
     # The same breach in the shrunk run, whose nodes and heights may differ.
     shrunk_breach: Breach | None = None
+    explanation: tuple[str, ...] = ()  # of the shrunk run: see `Outcome`
 
     def to_json(self) -> dict[str, Any]:
         return {
@@ -135,6 +136,7 @@ class Finding:
             "shrink_tries": self.tries,
             "shrink_timed_out": self.shrink_timed_out,
             "story": list(self.story),
+            "explanation": list(self.explanation),
         }
 
 
@@ -246,10 +248,16 @@ def _finding_of(config: HuntConfig, outcome: Outcome) -> Finding:
     return Finding(outcome.seed, outcome.tactic, outcome.breaches[0], command)
 
 
+def simplicity(finding: Finding) -> tuple[int, int]:
+    """Return the sort key that puts runs of bare engines before those of whole nodes, and then low seeds first."""
+    is_listed = finding.tactic in SIMPLEST_FIRST
+    return SIMPLEST_FIRST.index(finding.tactic) if is_listed else len(SIMPLEST_FIRST), finding.seed
+
+
 def _shrink_and_save_findings(config: HuntConfig, findings: list[Finding]) -> None:
-    """Shrink and write the first finding of up to `FINDINGS_MAX` checkers, and the first exception with a story."""
+    """Shrink and write the simplest finding of up to `FINDINGS_MAX` checkers, and the first exception with a story."""
     checkers: list[str] = []
-    for finding in findings:
+    for finding in sorted(findings, key=simplicity):
         checker = finding.breach.checker
         if checker not in checkers and len(checkers) < FINDINGS_MAX:
             checkers.append(checker)
@@ -304,8 +312,8 @@ def shrink_and_save(finding: Finding, folder: Path, config: HuntConfig) -> None:
     ]
     replay = Replay(tactic, shrunk.schedule, config.mutant, (checker,), config.without, config.tactics)
     try:
-        finding.story = write_finding(folder, replay, heading).story
+        written = write_finding(folder, replay, heading)
     except OSError as error:
         finding.unwritten = f"{folder}: {error.strerror or error}"
     else:
-        finding.folder = str(folder)
+        finding.folder, finding.story, finding.explanation = str(folder), written.story, written.explanation

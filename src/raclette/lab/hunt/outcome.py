@@ -7,7 +7,12 @@ of the schedule is *played* if it took effect. A *checker* watches one invariant
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass, field, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+from raclette.primitives.signing import Claim
+
+if TYPE_CHECKING:
+    from raclette.sim.harness.checker import Violation
 
 # Values of `Breach.checker` for a run that raised an exception, did not end in time, or lost its worker process.
 EXCEPTION = "exception"
@@ -23,6 +28,8 @@ FINAL_BLOCKS = "final-blocks"
 PROBES = "probes"
 # The tactics that fill in `Outcome.story` and `Outcome.played`.
 NARRATED = ("forks", PROBES)
+# The tactics that run bare engines, whose findings are simpler than those of whole nodes; the simplest first.
+SIMPLEST_FIRST = (*NARRATED, "rivals", "phases", "twins", "engines", "calm", "steady")
 _HEX_WORD = re.compile(r"\b[0-9a-f]{8,}\b")
 
 
@@ -40,6 +47,12 @@ class Breach:
     traceback: str = ""
     where: str = ""
     node_name: str = field(default="", compare=False)
+    witnesses: tuple[Claim, ...] = field(default=(), compare=False, repr=False)  # see `Violation`
+
+    @classmethod
+    def of(cls, violation: "Violation", time: int) -> "Breach":
+        """Return the breach for a checker's exception."""
+        return cls(violation.checker, violation.detail, time, violation.node, witnesses=violation.witnesses)
 
     def named(self, name_of: Callable[[int], str]) -> "Breach":
         """Return a copy whose `node_name` is `name_of(node)`, so that all texts about the run use one name."""
@@ -48,7 +61,7 @@ class Breach:
     def to_json(self) -> dict[str, Any]:
         """Return the fields as JSON, without an empty `traceback` or `where`."""
         fields = asdict(self)
-        del fields["node_name"]
+        del fields["node_name"], fields["witnesses"]
         return {key: value for key, value in fields.items() if key not in ("traceback", "where") or value}
 
     def __str__(self) -> str:
@@ -82,6 +95,8 @@ class Outcome:
     undecodable: int = field(default=0, compare=False, repr=False)
     # For a replayed stall, lines with the last state and timers of each replica.
     last_states: tuple[str, ...] = field(default=(), compare=False, repr=False)
+    # For a recorded run that failed: its headline, key events and conclusion.
+    explanation: tuple[str, ...] = field(default=(), compare=False, repr=False)
     # The letters by which the story calls blocks, by short hash.
     letters: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
 
@@ -90,6 +105,10 @@ class Outcome:
         return _HEX_WORD.sub(
             lambda found: f"{self.letters[found[0]]} ({found[0]})" if found[0] in self.letters else found[0], text
         )
+
+    def only_letters(self, text: str) -> str:
+        """Return the text with letters in place of the hashes that have one."""
+        return _HEX_WORD.sub(lambda found: self.letters.get(found[0], found[0]), text)
 
     @property
     def failed(self) -> bool:

@@ -31,6 +31,7 @@ class Core(CommitteeCore):
     )
     committee: Committee
     not_shown = ("touched", "progressed", "entered_view", "gave_up")
+    shown_first = ("view", "active", "voted", "prepared", "final", "committee")
 
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
         # The base class provides `me` (PBFT-7), `persist` (PBFT-40), `frame` (PBFT-70) and `start` (PBFT-74).

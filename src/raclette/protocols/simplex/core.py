@@ -36,6 +36,7 @@ class Core(CommitteeCore):
     """Shared replica state. `final_iteration` is the iteration of the last final block."""
 
     committee: Committee
+    shown_first = ("promises", "final_iteration", "final", "committee")
 
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
         # The base class supplies `me` (this replica's number, or None on an observer: SIM-7), `persist` (SIM-40),

@@ -13,6 +13,7 @@ from raclette.chain.block import Block
 from raclette.engine.effects import Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message
+from raclette.primitives.signing import Claim
 
 if TYPE_CHECKING:
     from raclette.sim.harness.replica import Replica
@@ -36,13 +37,17 @@ def is_omitted(name: str) -> bool:
 
 
 class Violation(AssertionError):
-    """Failure of the invariant `checker`. `node` is the replica's number, -1 for the whole world."""
+    """Failure of the invariant `checker`. `node` is the replica's number, -1 for the whole world.
 
-    def __init__(self, checker: str, detail: str, node: int = -1) -> None:
+    `witnesses` are the signatures that show it, if the checker knows them.
+    """
+
+    def __init__(self, checker: str, detail: str, node: int = -1, witnesses: tuple[Claim, ...] = ()) -> None:
         super().__init__(f"{checker}: {detail}")
         self.checker = checker
         self.detail = detail
         self.node = node
+        self.witnesses = witnesses
 
     def report(self) -> None:
         """Raise this violation, unless the run leaves its invariant out."""

@@ -62,12 +62,14 @@ class Agreement(Checker):
 
     def __init__(self) -> None:
         self.decided: dict[int, bytes] = {}  # height -> hash of the first block finalised there
+        self._first_names: dict[int, str] = {}  # height -> the replica that finalised it
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         first_hash = self.decided.setdefault(block.number, block.hash)
+        first_name = self._first_names.setdefault(block.number, replica.name)
         if first_hash != block.hash:
             here, there = short_hash(block.hash), short_hash(first_hash)
-            detail = f"height {block.number}: {replica.name} finalised {here}, another replica {there}"
+            detail = f"height {block.number}: {replica.name} finalised {here}, and {first_name} {there}"
             raise Violation("agreement", detail, replica.number)
         genesis = replica.chain.genesis
         parent_is_above_genesis = block.number > genesis.number + 1
@@ -233,7 +235,8 @@ class Evidence(Checker):
         # Evidence convicts the author of its first signature; None if that key belongs to no replica.
         culprit = world.ids.index(claims[0].author) if claims[0].author in world.ids else None
         if culprit is not None and culprit not in world.liars:
-            raise Violation("evidence", f"honest replica {culprit} is convicted of {effect.reason}", replica.number)
+            detail = f"the honest r{culprit} is convicted of {effect.reason}"
+            raise Violation("evidence", detail, replica.number, tuple(claims))
         # Whether a node would accept the evidence as proof against the accused.
         proven = peer_penalties.convicts(replica.engine, effect.peer, effect.evidence)
         # Apply a real node's penalty rules, at time 0, to a peer without earlier penalties.

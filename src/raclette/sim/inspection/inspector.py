@@ -5,14 +5,17 @@ replica are added, and states are read only once more, at the end.
 """
 
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from raclette.engine.effects import CancelTimer, Effect, SetTimer
-from raclette.engine.events import Event, Started, TimerFired
+from raclette.engine.effects import Broadcast, CancelTimer, Effect, Finalize, Persist, Publish, Send, SetTimer
+from raclette.engine.events import BlockReceived, Event, Received, Started, TimerFired
+from raclette.protocols.committee import Committee
 from raclette.sim.harness.world import NON_VALIDATOR
-from raclette.sim.inspection.state import state_of
+from raclette.sim.inspection.facts import Decision, Facts, Said, committee_of, tracing_callers
+from raclette.sim.inspection.state import own_paths, state_of
 from raclette.sim.inspection.values import CUT, ValueWriter, unreadable
 from raclette.sim.inspection.wording import describe_effect, describe_event, milliseconds
 from raclette.sim.log import Entry, Witness, seconds
@@ -21,6 +24,7 @@ from raclette.sim.log import Entry, Witness, seconds
 STEPS_MAX, CHARACTERS_MAX, WORK_MAX = 10_000, 3_000_000, 3_000_000
 LAST_STEPS = 100
 NODES_MAX = 16
+_SENDS = (Broadcast, Publish, Send)
 
 
 class Change(NamedTuple):
@@ -49,6 +53,23 @@ class Step:
     changes: Sequence[Change] | None = ()  # None if the state was not read
     remark: str = ""
     has_raised: bool = False
+    is_start: bool = False
+    is_outage: bool = False  # a crash, or the start after one
+    # The event's message and the node id that delivered it, or the name of its timer.
+    received: Said | None = None
+    peer: bytes = b""
+    timer: str = ""
+    # What the effects at these positions did.
+    sent: dict[int, Said] = field(default_factory=dict)
+    decided: dict[int, Decision] = field(default_factory=dict)
+    timers_set: dict[int, str] = field(default_factory=dict)
+    committee: Committee | None = None
+
+    def cancel(self, position: int, cause: str) -> None:
+        """Record that an effect was not carried out."""
+        self.effects[position] = f"{cause} before it {self.effects[position]}"
+        for deeds in (self.sent, self.decided, self.timers_set):
+            deeds.pop(position, None)
 
     def lines(self) -> Iterator[str]:
         """Yield what the step did, for a transcript."""
@@ -69,6 +90,9 @@ class _Observed:
     effects: Sequence[Effect]
     timers: Mapping[str, tuple[int, int]]
     error: Exception | None = None
+    callers: Mapping[int, str] = field(default_factory=dict)  # from `tracing_callers`
+    step: Step | None = None  # once it is worded
+    cancelled: dict[int, str] = field(default_factory=dict)  # by position of the effect, what has prevented it
 
 
 @dataclass
@@ -80,6 +104,11 @@ class ReplicaHistory:
     state: dict[str, str] = field(default_factory=dict)
     timers: dict[str, str] = field(default_factory=dict)
     is_down: bool = False
+    own_paths: tuple[str, ...] = ()
+
+    def is_own(self, path: str) -> bool:
+        """Return whether a row belongs to the protocol's own state, which a reader gets first."""
+        return any(path == own or path.startswith((f"{own}.", f"{own}[")) for own in self.own_paths)
 
 
 class Inspector(Witness):
@@ -90,7 +119,11 @@ class Inspector(Witness):
         self.replicas: dict[int, ReplicaHistory] = {}
         self.steps: list[Step] = []  # of all replicas
         self.notice = ""  # says what was not recorded
+        self.ids: list[bytes] = []  # the node id at each place
+        self.facts = Facts()
         self._also = also
+        # Each replica's last steps, with the number of the host's emission that carries their effects.
+        self._recent: dict[int, deque[tuple[int, _Observed]]] = {}
         self._names = {NON_VALIDATOR: "a relaying peer"}
         self._writer = ValueWriter(self._names)
         self._timers: dict[int, Mapping[str, tuple[int, int]]] = {}
@@ -102,6 +135,7 @@ class Inspector(Witness):
         if len(replicas) > NODES_MAX:
             self.notice = f"Steps are recorded only for up to {NODES_MAX} nodes; this run has {len(replicas):,}."
             return False
+        self.ids = [node_id for node_id, _ in replicas]
         for node, (node_id, name) in enumerate(replicas):
             self._names.setdefault(node_id, name)
             if node not in self.replicas:
@@ -112,18 +146,31 @@ class Inspector(Witness):
         if self._also is not None:
             self._also(entry)
         self._entries += 1
+        if entry.what in ("head", "final", "found"):
+            for header in about or ():
+                self.facts.add_header(header)
         if entry.what in ("crash", "failed") and entry.node in self.replicas:
             self._observe(entry.node, _Observed(entry.time, self._entries, None, None, (), {}))
 
     def run_step(
-        self, time: int, node: int, engine: Any, handle: Callable[[Event], tuple[Effect, ...]], event: Event
+        self,
+        time: int,
+        node: int,
+        engine: Any,
+        handle: Callable[[Event], tuple[Effect, ...]],
+        event: Event,
+        emission: int = 0,
     ) -> tuple[Effect, ...]:
-        """Return `handle(event)`, and record what it did to `engine`, even if it raises."""
+        """Return `handle(event)`, and record what it did to `engine`, even if it raises.
+
+        On a whole node, `emission` numbers the batch in which the host gets the effects (see `withhold`).
+        """
         timers = {} if isinstance(event, Started) else dict(self._timers.get(node, {}))
         if isinstance(event, TimerFired):
             timers.pop(event.name, None)
         try:
-            effects = handle(event)
+            with tracing_callers(engine) as callers:
+                effects = handle(event)
         except Exception as error:
             self._observe(node, _Observed(time, self._entries, engine, event, (), timers, error))
             raise
@@ -134,16 +181,32 @@ class Inspector(Witness):
                 timers[effect.name] = time, effect.delay
             elif isinstance(effect, CancelTimer):
                 timers.pop(effect.name, None)
-        self._observe(node, _Observed(time, self._entries, engine, event, listed, timers))
+        observed = _Observed(time, self._entries, engine, event, listed, timers, callers=callers)
+        self._recent.setdefault(node, deque(maxlen=LAST_STEPS)).append((emission, observed))
+        self._observe(node, observed)
         return effects
 
-    def interrupt(self, node: int, executed: int) -> None:
-        """Record that the node crashes after this many effects of its last step."""
-        if unworded := self._last_steps.get(node):
-            unworded[-1].effects = unworded[-1].effects[:executed]
-        elif node in self.replicas:
-            effects = self.replicas[node].steps[-1].effects
-            effects[executed:] = [f"crashes before it {effect}" for effect in effects[executed:]]
+    def interrupt(self, node: int, executed: int, cause: str = "crashes") -> None:
+        """Record that the node carries out only this many effects of its last step."""
+        if recent := self._recent.get(node):
+            _, observed = recent[-1]
+            _cancel(observed, range(executed, len(observed.effects)), cause)
+
+    def discard(self, node: int, failed: Event) -> None:
+        """Record that a node has discarded the effects of this event, after an error outside the engine's own code."""
+        if (recent := self._recent.get(node)) and recent[-1][1].event == failed:
+            self.interrupt(node, 0, "fails")
+
+    def withhold(self, node: int, first_emission: int) -> None:
+        """Record that a whole node crashes while its messages wait for the disk, from this emission on."""
+        is_behind_write = False
+        for emission, observed in self._recent.pop(node, ()):
+            for position, effect in enumerate(observed.effects if emission >= first_emission else ()):
+                is_behind_write = is_behind_write or emission > first_emission or isinstance(effect, Persist)
+                if isinstance(effect, Persist):
+                    _cancel(observed, [position], "may have crashed")
+                elif is_behind_write and isinstance(effect, _SENDS):
+                    _cancel(observed, [position], "crashes")
 
     def finish(self) -> None:
         """Add the last steps of a run that exceeded the limits. A second call does nothing."""
@@ -185,9 +248,17 @@ class Inspector(Witness):
         replica, writer, event = self.replicas[node], self._writer, observed.event
         text = "stops, and loses all that is not on its disk" if event is None else describe_event(event, writer)
         step = Step(observed.time, node, observed.entries_before, text, has_raised=observed.error is not None)
+        step.is_start, observed.step = isinstance(event, Started), step
+        step.is_outage = event is None or (step.is_start and replica.is_down)
         replica.is_down = event is None
+        with suppress(Exception):  # a malformed message has no facts; its text says what is wrong
+            self._add_facts(step, observed)
         try:
-            step.effects += (describe_effect(effect, observed.engine, writer) for effect in observed.effects)
+            for effect in observed.effects:
+                caller = f" ({observed.callers[id(effect)]})" if id(effect) in observed.callers else ""
+                step.effects.append(describe_effect(effect, observed.engine, writer) + caller)
+            for position, cause in observed.cancelled.items():
+                step.cancel(position, cause)
             timers = {
                 writer.text(name): f"set at {seconds(time)} s to {milliseconds(delay)}"
                 for name, (time, delay) in observed.timers.items()
@@ -203,6 +274,8 @@ class Inspector(Witness):
         elif event is not None:
             # A crash leaves the rows, so that the restart shows as changes what the replica has forgotten.
             state = state_of(observed.engine, writer)
+            if state.keys() != replica.state.keys():
+                replica.own_paths = own_paths(observed.engine)
             step.changes, replica.state = _changes(replica.state, state), state
             if not step.changes and not step.effects:
                 is_cut = any(CUT in text for text in state.values())
@@ -210,6 +283,33 @@ class Inspector(Witness):
         replica.steps.append(step)
         self.steps.append(step)
         return step
+
+    def _add_facts(self, step: Step, observed: _Observed) -> None:
+        step.committee = committee_of(observed.engine)
+        match observed.event:
+            case Received(_, peer, message):
+                step.received, step.peer = self.facts.read(message), peer
+            case BlockReceived(block=block):
+                self.facts.add_header(block.header)
+            case TimerFired(_, name):
+                step.timer = str(name)
+        for position, effect in enumerate(observed.effects):
+            if isinstance(effect, _SENDS):
+                step.sent[position] = self.facts.read(effect.message)
+            elif isinstance(effect, SetTimer):
+                step.timers_set[position] = str(effect.name)
+        # Only now are the headers known that this step has announced.
+        for position, effect in enumerate(observed.effects):
+            if isinstance(effect, Finalize):
+                step.decided[position] = self.facts.decision(observed.engine, effect.block_hash, effect.certificate)
+
+
+def _cancel(observed: _Observed, positions: Iterable[int], cause: str) -> None:
+    for position in positions:
+        if position not in observed.cancelled:
+            observed.cancelled[position] = cause
+            if observed.step is not None and position < len(observed.step.effects):
+                observed.step.cancel(position, cause)
 
 
 def row_order(path: str) -> tuple[bool, str]:

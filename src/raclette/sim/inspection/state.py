@@ -5,10 +5,11 @@ from collections.abc import Iterator
 from copy import copy
 from typing import Any
 
-from pydantic import BaseModel
-
 from raclette.protocols.kit.messaging import Speaker
+from raclette.protocols.parameters import ProtocolParameters
+from raclette.protocols.timeouts import Patience
 from raclette.sim.hidden_runs import silenced
+from raclette.sim.inspection.facts import is_kits_own
 from raclette.sim.inspection.values import (
     CUT,
     HIDDEN,
@@ -49,6 +50,29 @@ def state_of(engine: Any, writer: ValueWriter) -> dict[str, str]:
     if waiting:
         rows[CUT] = f"{CUT} the state is too large, so its deepest parts are left out"
     return rows
+
+
+def own_paths(engine: Any) -> tuple[str, ...]:
+    """Return the paths of the protocol's own state.
+
+    On the kit, that is what the kit does not define, apart from timeouts, and the stored notes.
+    Another engine's core may list it in `shown_first`; otherwise it is all public attributes.
+    """
+    names = list(getattr(engine, "__dict__", ()))
+    if isinstance(engine, Speaker):
+        kits = _attributes_of_kit(type(engine))
+        own = (name for name in names if name not in kits and not isinstance(getattr(engine, name), Patience))
+        return ("round", *sorted(own, key=lambda name: name.startswith("_")), "_kept", "final", "committee")
+    if listed := getattr(getattr(engine, "core", None), "shown_first", ()):
+        return tuple(f"core.{name}" for name in listed)
+    return tuple(name for name in names if not name.startswith("_"))
+
+
+def _attributes_of_kit(kind: type) -> frozenset[str]:
+    """Return the names that the kit's classes declare, or that their constructors mention."""
+    bases = [vars(base) for base in kind.__mro__ if is_kits_own(base.__module__)]
+    constructors = (base["__init__"].__code__.co_names for base in bases if "__init__" in base)
+    return frozenset().union(*bases, *constructors)
 
 
 class _Notice(str):
@@ -106,4 +130,6 @@ def _is_equipment(value: Any) -> bool:
     kind = type(value)
     is_codec = hasattr(kind, "decode") and kind.__name__.endswith("Codec")
     is_service = hasattr(kind, "canonical") or hasattr(kind, "public_key")
-    return is_codec or is_service or (callable(value) and not issubclass(kind, type)) or BaseModel in kind.__mro__
+    return (
+        is_codec or is_service or (callable(value) and not issubclass(kind, type)) or ProtocolParameters in kind.__mro__
+    )

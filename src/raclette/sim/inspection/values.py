@@ -19,6 +19,7 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.primitives.signing import Claim
 from raclette.protocols.committee import Committee
+from raclette.protocols.pbft.quorum import Certificate
 from raclette.sim.log import short_hash
 
 ITEMS_MAX, DEPTH_MAX, CHARACTERS_MAX = 32, 8, 1_500
@@ -28,7 +29,7 @@ HIDDEN = "(not shown)"
 MAPPINGS = (dict, MappingProxyType, UserDict)
 COLLECTIONS = (list, tuple, set, frozenset, deque)
 # Classes with attributes that have a shorter text of their own.
-_SUMMARISED = (Block, Header, Claim, Committee, Enum)
+_SUMMARISED = (Block, Header, Claim, Committee, Certificate, Enum)
 _HASH_BYTES = 32
 
 
@@ -44,7 +45,8 @@ def _layout_of(kind: type) -> _Layout | None:
         return None
     not_shown = frozenset(name for base in kind.__mro__ for name in vars(base).get("not_shown", ()))
     if is_dataclass(kind):
-        return _Layout(tuple(field.name for field in fields(kind) if field.repr), not_shown)
+        hidden = {field.name for field in fields(kind) if not field.repr}
+        return _Layout(tuple(field.name for field in fields(kind)), not_shown | hidden)
     if issubclass(kind, MAPPINGS + COLLECTIONS):
         return _Layout(kind._fields, not_shown) if hasattr(kind, "_fields") else None
     file = getattr(getmodule(kind), "__file__", None)
@@ -61,9 +63,8 @@ def attributes_of(value: object) -> dict[str, Any] | None:
     kind: type = type(value)
     if (layout := _layout_of(kind)) is None:
         return None
-    found = {name: getattr(value, name) for name in layout.declared if hasattr(value, name)}
-    if not is_dataclass(kind):
-        found |= getattr(value, "__dict__", {})
+    declared = (name for name in layout.declared if name not in layout.not_shown)
+    found = {name: getattr(value, name) for name in declared if hasattr(value, name)} | getattr(value, "__dict__", {})
     return {name: item for name, item in found.items() if name not in layout.not_shown}
 
 
@@ -156,6 +157,9 @@ class ValueWriter:
                 return self._bytes(value.author)
             case Header() | Block():
                 return _block_text(value)
+            case Certificate(votes=votes):
+                signers = ", ".join(str(number) for number, _ in votes)
+                return f"Certificate(view={value.view}, block={self._bytes(value.block_hash)}, signers {signers})"
             case type():
                 return value.__name__
             case Committee():

@@ -93,7 +93,7 @@ def play(schedule: EngineSchedule, tactic: str, sink: Sink | None = None, checke
         await_progress(world, adapter)
         adapter.finish(world)  # the protocol's own final checks
     except Violation as violation:
-        breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
+        breaches = (Breach.of(violation, world.now - world.start_time),)
     happened = count_events(schedule, world, runner, adapter)
     digest = f"{world.digest:016x}"  # a fingerprint of the events, by which runs are compared
     return Outcome(schedule.seed, tactic, breaches, happened, digest, frozenset(situations.seen))

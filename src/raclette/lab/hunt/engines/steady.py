@@ -274,7 +274,7 @@ def play_steady(schedule: EngineSchedule, tactic: str, sink: Sink | None = None)
         elif isinstance(adapter, Paced):
             _judge_pace(adapter, run, conditions)
     except Violation as violation:
-        breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
+        breaches = (Breach.of(violation, world.now - world.start_time),)
     happened = count_events(schedule, world, run.runner, adapter) | {"payments": len(run.waits.latency)}
     return Outcome(schedule.seed, tactic, breaches, happened, f"{world.digest:016x}", frozenset(situations.seen))
 

@@ -56,7 +56,7 @@ def play_forks(schedule: ForkSchedule, tactic: str, sink: Sink | None = None) ->
                 _outlast_timeouts(world, adapter)
             await_progress(world, adapter)  # raises Violation unless all transactions are executed in time
     except Violation as violation:
-        breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
+        breaches = (Breach.of(violation, world.now - world.start_time),)
     except Exception as error:
         # Nothing is counted, since an engine may be missing or raise again.
         return _with_step_report(Outcome(schedule.seed, tactic, (breach_of(error),)), world)

@@ -37,7 +37,7 @@ def play_probes(schedule: ProbeSchedule, tactic: str, sink: Sink | None = None) 
     try:
         world.play()
     except Violation as violation:
-        breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
+        breaches = (Breach.of(violation, world.now - world.start_time),)
     except Exception as error:
         breaches = (breach_of(error),)
     counts = {PROBES: schedule.probes, "liars": len(world.liars), "events": world.events}

@@ -351,7 +351,7 @@ def play_terms(schedule: TermSchedule, tactic: str, sink: Sink | None = None) ->
         runner.heal(silence_liars=schedule.silent_end)
         runner.finish()
     except Violation as violation:
-        breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
+        breaches = (Breach.of(violation, world.now - world.start_time),)
     # A *filler* is an empty block that only serves to make a border final. `tally` is a Counter, so `update` adds.
     tally.update({"validator-changes": len(changes.terms) - 1, "borders-with-fillers": len(changes.filled)})
     tally.update({"mid-event-crashes": world.crashed_mid_event, "events": world.events, "lost": world.lost})

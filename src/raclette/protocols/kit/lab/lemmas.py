@@ -248,7 +248,8 @@ class Lemmas(Checker):
                 if is_omitted(lemma.name):
                     continue
                 if detail := _describe_failure(lemma, subject, history, ran=_lemmas_that_ran.get()):
-                    yield Violation(lemma.name, detail, replica.number)
+                    witnesses, history.witnesses = tuple(history.witnesses), []
+                    yield Violation(lemma.name, detail, replica.number, witnesses)
 
 
 def _content_of(replica: Replica, event: Event) -> object:
@@ -315,6 +316,7 @@ def _describe_failure(
 def _explain(lemma: Lemma, subject: Word | FinalBlock, history: RecordedHistory) -> str:
     """Run a broken lemma again, and return its claim in prose, its subject, and what the history has answered."""
     answers: list[str] = []
+    history.witnesses = [subject.claim] if isinstance(subject, Word) else []
     history.answers = answers  # while this is set, the history logs each query's answer in it
     try:
         lemma.holds(subject, history)
