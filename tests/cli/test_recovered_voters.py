@@ -43,7 +43,7 @@ def test_election_agrees_with_a_model_of_people_under_recoveries_at_any_moment(t
     draw, keys = random.Random(seed), {"ben": "bob", "cleo": "carol"}
     sealing = ("--lasting=1000", "--revealing=10") if seed % 2 else ()
     assert shell(*OPEN, "-vben", *sealing).code == 0
-    listed, may_vote, voted = {"ben"}, {"ben"}, set()
+    listed, may_vote, voted, have_cast = {"ben"}, {"ben"}, set(), set()
     for number in range(10, 26):
         name = draw.choice(list(keys))
         match draw.choice(("recover", "vote", "enrol")):
@@ -51,6 +51,8 @@ def test_election_agrees_with_a_model_of_people_under_recoveries_at_any_moment(t
                 recover(town, people, name, number)
                 keys[name] = f"key-{number}"
                 may_vote.discard(name)
+                if sealing:  # the old key can no longer reveal
+                    voted.discard(name)
             case "vote":
                 assert (shell(*VOTE, keys[name]).code == 0) == (name in may_vote)
                 voted |= may_vote & {name}
@@ -60,7 +62,17 @@ def test_election_agrees_with_a_model_of_people_under_recoveries_at_any_moment(t
                 added = shell(*ADD, "-v", ",".join(sorted(listed)), "--json").json
                 assert (added["voters"], added["new"]) == (len(listed), len(listed - voted - may_vote))
                 may_vote = listed - voted
-        assert turnout(shell) == (len(voted), len(listed))
+        have_cast |= voted
+        assert turnout(shell) == (len(have_cast), len(listed))
+
+
+def test_sealed_vote_of_a_retired_key_is_void_and_the_member_votes_again(town, shell, people):
+    assert shell(*OPEN, "-vben", "--lasting=1000", "--revealing=10").code == shell(*VOTE, "bob").code == 0
+    recover(town, people, "ben", 5)
+    assert "is void" in shell.refusal(REFUSED, "election", "reveal", "rules", "--from=key-5")
+    assert "are void; they may vote again: ben" in " ".join(shell(*ADD, "-vben").err.split())
+    assert shell(*VOTE, "key-5").code == 0
+    assert turnout(shell) == (1, 1)
 
 
 def test_retired_address_is_refused_with_its_last_successor(town, shell, people):

@@ -44,8 +44,13 @@ async def retired_among(client: RpcClient, accounts: Sequence[bytes]) -> dict[by
     return {account: later for account, later in successors.items() if later}
 
 
-async def voted_earlier(client: RpcClient, election: str, accounts: Sequence[bytes]) -> dict[bytes, str] | None:
-    """Return the accounts that have voted with an earlier key, and that key; None if the node is too old to tell."""
+async def voted_earlier(
+    client: RpcClient, election: str, accounts: Sequence[bytes], *, void: bool = False
+) -> dict[bytes, str] | None:
+    """Return the accounts that have voted with an earlier key, and that key; None if the node is too old to tell.
+
+    With `void`, return instead those whose earlier key has only sealed a vote, which it can no longer reveal.
+    """
     if (await _treasury_settings(client)).get("recoverySeconds") is None:
         return {}
     if await call_if_supported(client, "raclette_query", "member_tally", [election]) is None:
@@ -53,4 +58,8 @@ async def voted_earlier(client: RpcClient, election: str, accounts: Sequence[byt
     arguments = [[election, checksum_address(account)] for account in accounts]
     ballots = zip(accounts, await query_in_batches(client, "earlier_ballot", arguments), strict=True)
     with refusing_malformed("the query earlier_ballot"):
-        return {account: ballot["address"] for account, ballot in ballots if ballot and ballot["voted"]}
+        return {
+            account: ballot["address"]
+            for account, ballot in ballots
+            if ballot and ballot.get("void" if void else "voted")
+        }

@@ -303,7 +303,9 @@ def reveal(
         commitment_hex = None if ballot is None else ballot["commitment"]
         if commitment_hex is None:
             state = "it is not a voter" if ballot is None else _STANDINGS[ballot["standing"]]
-            if await voted_earlier(client, election, [key.address]):
+            if await voted_earlier(client, election, [key.address], void=True):
+                state = "the vote that its earlier key sealed is void, since only that key could reveal it"
+            elif await voted_earlier(client, election, [key.address]):
                 state = "the vote was cast with the key before its recovery, which alone could reveal it"
             raise Refused("nothing-to-reveal", f"{checksum_address(key.address)} has nothing to reveal: {state}")
         if details["phase"] == "voting":

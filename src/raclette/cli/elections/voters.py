@@ -80,7 +80,15 @@ async def having_voted(client: RpcClient, election: str, voters: Sequence[bytes]
     if voted is None:
         print_notes(["this node's release cannot tell whether a member has voted before a recovery; upgrade the node"])
     elif voted:
-        members = await current_members(client, list(voted))
-        names = listing([member["name"] or member["address"] for member in members])
+        names = await _names_of(client, list(voted))
         print_notes([f"these members have voted with the key before their recovery, and get no second vote: {names}"])
+    if void := await voted_earlier(client, election, voters, void=True):
+        names = await _names_of(client, list(void))
+        print_notes(
+            [f"the votes that these members sealed before their recovery are void; they may vote again: {names}"]
+        )
     return voted or ()
+
+
+async def _names_of(client: RpcClient, accounts: Sequence[bytes]) -> str:
+    return listing([member["name"] or member["address"] for member in await current_members(client, accounts)])

@@ -13,6 +13,8 @@ from raclette.primitives.keys import ADDRESS_BYTES, checksum_address
 
 # Returns the answer of the query `ballot` for an address, in one election.
 BallotOf: TypeAlias = Callable[[bytes], dict[str, Any] | None]
+VOID = "void"
+_WITHOUT_VOTE = ("enrolled", VOID)
 
 
 def keys_of(account: bytes, state: StateReader) -> list[bytes]:
@@ -36,22 +38,35 @@ def _recovered_from(state: StateReader) -> dict[bytes, bytes]:
     }
 
 
-def _have_voted(keys: list[bytes], ballot_of: BallotOf) -> dict[bytes, bool]:
-    """Return for each enrolled key whether it has voted. A sealed vote counts even if it is not revealed."""
-    return {key: ballot["standing"] != "enrolled" for key in keys if (ballot := ballot_of(key))}
+def _standings(keys: list[bytes], ballot_of: BallotOf) -> dict[bytes, str]:
+    """Return the standing of each enrolled key of a member. `keys` are from `keys_of`: all but the first are retired.
+
+    A retired key can never reveal (TRE-17), so its sealed vote is `VOID`.
+    """
+    standings = {key: ballot["standing"] for key in keys if (ballot := ballot_of(key))}
+    return {
+        key: VOID if standing == "committed" and key != keys[0] else standing for key, standing in standings.items()
+    }
 
 
 def earlier_ballot(account: bytes, ballot_of: BallotOf, state: StateReader) -> dict[str, Any] | None:
-    """Name an enrolled earlier key of the account, if possible one that has voted."""
-    have_voted = _have_voted(keys_of(account, state)[1:], ballot_of)
-    key = max(have_voted, key=have_voted.__getitem__, default=None)
-    return None if key is None else {"address": checksum_address(key), "voted": have_voted[key]}
+    """Name an enrolled earlier key of the account: one that has voted, else one whose vote is `void`, else any."""
+    earlier = _standings(keys_of(account, state), lambda key: None if key == account else ballot_of(key))
+    key = min(earlier, key=lambda each: (earlier[each] in _WITHOUT_VOTE, earlier[each] != VOID), default=None)
+    if key is None:
+        return None
+    answer = {"address": checksum_address(key), "voted": earlier[key] not in _WITHOUT_VOTE}
+    return answer | {"void": True} if earlier[key] == VOID else answer
 
 
 def member_tally(tally: dict[str, Any], ballot_of: BallotOf, state: StateReader) -> dict[str, Any]:
-    """Return the tally without the unused enrolments of members who are enrolled with another key too."""
-    recovered_from, spare = _recovered_from(state), 0
+    """Return the tally without the unused enrolments and void votes of members who have another one."""
+    recovered_from, spare, repeated = _recovered_from(state), 0, 0
     for account in recovered_from.keys() - recovered_from.values():
-        if have_voted := _have_voted(keys_of(account, state), ballot_of):
-            spare += len(have_voted) - max(1, sum(have_voted.values()))
-    return tally | {"enrolled": tally["enrolled"] - spare}
+        if standings := list(_standings(keys_of(account, state), ballot_of).values()):
+            votes = max(1, sum(standing not in _WITHOUT_VOTE for standing in standings))
+            spare += len(standings) - votes
+            # A member's only ballot stays, even if void, so that a later recovery changes no closed result.
+            repeated += max(0, len(standings) - standings.count("enrolled") - votes)
+    removed = {"enrolled": spare, "cast": repeated, "unrevealed": repeated}
+    return tally | {name: tally[name] - count for name, count in removed.items()}

@@ -19,7 +19,7 @@ import { can, session } from "./session.js";
  * @property {number | null} [closes_at]
  * @property {{counts: Record<string, number>, enrolled: number, cast: number, unrevealed: number, final: boolean}} tally
  * @property {{standing: string, choice: string | null} | null} ballot
- * @property {{voted: boolean} | null} earlier The enrolment of a key from which this account was recovered.
+ * @property {{voted: boolean, void?: boolean} | null} earlier The enrolment of a key from which this account was recovered.
  */
 
 const PHASES = { pending: t("Not open yet"), voting: t("Open"), revealing: t("Revealing"), closed: t("Closed") };
@@ -67,6 +67,11 @@ function resultParts({ choices, tally, ballot }) {
 /** @param {Election} election */
 function noticeOf({ id, phase, secret, ballot, earlier }) {
   if (earlier?.voted) return banner("info", t("You have already voted with your earlier key. Each member votes once."));
+  if (earlier?.void && !ballot)
+    return banner(
+      "info",
+      t("The vote that you sealed with your earlier key is void. To vote again, ask the organiser to add you again."),
+    );
   if (earlier && !ballot)
     return banner("info", t("Only your earlier key is on the list of voters. Ask the organiser to add you again."));
   if (!secret)
