@@ -36,6 +36,15 @@ _AMBIGUOUS_NUMBER = re.compile(r"\+?(?P<whole>[1-9]\d{0,2})(?P<mark>[.,])(?P<fra
 _GROUPED_THOUSANDS = re.compile(
     r"\+?(?P<whole>[1-9]\d{0,2}(?P<gap>['’ \u00a0\u2009\u202f])\d{3}(?:(?P=gap)\d{3})*)(?P<rest>(?:[.,]\d+)?[^\d.,]*)"
 )
+# A number with two marks: the first separates thousands, and the other decimals, as in 1,250.50 or 1.250,50.
+_WITH_BOTH_MARKS = re.compile(
+    r"(?P<whole>\+?[1-9]\d{0,2}(?P<gap>[.,])\d{3}(?:(?P=gap)\d{3})*)(?!(?P=gap))[.,](?P<rest>\d+[^\d.,]*)"
+)
+# An amount that contains a comma, whatever that separates, with an optional exponent and unit.
+_AMOUNT_WITH_COMMA = re.compile(
+    r"\D*(?:\d+|\d{1,3}(?:[.'’\s]\d{3})+)\.?,[.'’]?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?(?:\s?[^\d\s]+)?"
+)
+_SPACE = re.compile(r"[^\S\t]")
 _WITH_EXPONENT = re.compile(r"\+?[\d.,]+[eE][+-]?\d+\b")
 # The default number of entries that `listing` shows.
 _NAMES_SHOWN_MAX = 12
@@ -74,6 +83,7 @@ class Row(NamedTuple):
     line: int
     cells: tuple[str, ...]
     width: int = 0  # the number of cells as written, with those empty ones
+    written: str = ""  # its text, with quotes and spaces
 
     def at(self, column: int) -> str:
         """Return a cell; empty if the row is shorter."""
@@ -171,7 +181,7 @@ class Table:
 
         An amount such as 12.500 is accepted only if its column shows that the mark is a decimal separator: another cell
         uses it unambiguously (3.5), or every cell has exactly the currency's number of `decimals`. Apostrophes or
-        spaces may separate thousands.
+        spaces may separate thousands, and so may the first of two different marks.
         """
         self._require_whole_number(row, column)
         if column not in self._decimal_marks:
@@ -188,6 +198,8 @@ class Table:
             raise TextError(f"{message}; format the column to show all digits, and save the file again", row.line)
         if _GROUPED_THOUSANDS.fullmatch(text):
             text = _ungrouped(text).replace(",", ".")
+        elif both := _WITH_BOTH_MARKS.fullmatch(text):
+            text = f"{both['whole'].replace(both['gap'], '')}.{both['rest']}"
         elif re.fullmatch(r"\d+,\d{1,2}[^\d.,]*", text):  # too few digits for a separator of thousands
             text = text.replace(",", ".")
         return self._with_unit(text, row, column, unit)
@@ -195,12 +207,15 @@ class Table:
     def _require_whole_number(self, row: Row, column: int) -> None:
         """Raise TextError if the delimiter may have cut an amount in two, as in `12,50,` or `1 250`."""
         text, rest = self.cell(row, column), row.at(column + 1)
+        joined = text + self.delimiter + rest
         if self.delimiter == " ":
-            is_cut = _GROUPED_THOUSANDS.fullmatch(f"{text} {rest}") is not None
+            is_cut = bool(rest[:1].isdigit() and _GROUPED_THOUSANDS.fullmatch(joined))
         else:
-            is_cut = self.header is not None and row.width > self.header.width
-        if is_cut and re.search(r"\d\.?$", text) and re.match(r"[.'’]?\d", rest):
-            message = f"{quoted(text + self.delimiter + rest)} may be one amount or two cells"
+            is_too_wide = self.header is not None and row.width > self.header.width
+            is_cut = is_too_wide and self.delimiter == "," and bool(_AMOUNT_WITH_COMMA.fullmatch(joined))
+        # Quotes, a tab or further spaces between the cells show that they are two.
+        if is_cut and _SPACE.sub(" ", joined) in _SPACE.sub(" ", row.written):
+            message = f"{quoted(joined)} may be one amount or two cells"
             advice = "use semicolons between cells, and give each row as many as the header"
             raise TextError(f"{message}; {advice}", row.line)
 
@@ -451,7 +466,7 @@ def _split_rows(text: str, first_parse: Table | None = None) -> tuple[list[Row],
             while cells and not cells[-1]:
                 cells.pop()
             if cells:
-                rows.append(Row(line, tuple(cells), len(record)))
+                rows.append(Row(line, tuple(cells), len(record), "\n".join(lines[line - 1 : reader.line_num])))
             if reader.line_num > line:
                 multiline_rows.append(f"{line} to {reader.line_num}")
             line = reader.line_num + 1
