@@ -129,6 +129,8 @@ def test_second_half_of_a_double_click_does_not_cast(voter):
     click = "document.querySelector('.primary').dispatchEvent(new MouseEvent('click', {detail: %d, cancelable: true}))"
     voter.ask(click % 2)
     assert "not yet cast" in voter.text()
+    voter.ask(click.replace(".primary", "form button:not(.primary), .secondary") % 2)  # "Change" has just appeared too
+    assert "not yet cast" in voter.text()
     voter.ask(click % 1)
     voter.sees("Your vote is recorded")
 

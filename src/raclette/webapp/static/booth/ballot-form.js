@@ -205,10 +205,6 @@ export function ballotForm(status, questions, { weight, cast }) {
       button(t("Change"), () => turnTo(choosing)),
     );
     const checking = form(t("Cast my vote"), () => cast(selected), summary, secrecyOf(status));
-    // The second half of a double click on "Check my choice" never casts, even if a banner has moved this button.
-    checking.lastChild.addEventListener("click", (/** @type {MouseEvent} */ event) => {
-      if (event.detail > 1) event.preventDefault();
-    });
     if (history.state !== CHECKING) history.pushState(CHECKING, "");
     turnTo(checking);
     keepClear(checking.lastChild, tapped);

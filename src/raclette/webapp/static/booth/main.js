@@ -1,5 +1,6 @@
 // Entry point of the election pages: the choice of a page by the URL's path. `webapp/site.py` has the routes.
 import { banner } from "../lib/components.js";
+import { guardDoubleClicks } from "../lib/double-clicks.js";
 import { watchNode } from "../lib/horizon.js";
 import { NodeError, chainInfo } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";
@@ -39,6 +40,7 @@ addEventListener("hashchange", () => { // another link was opened in this tab, p
   root.remove();
   location.reload();
 });
+guardDoubleClicks();
 const page = await import(name ? PAGES[role] : new URLSearchParams(location.search).has("new") ? "./announce.js" : "./overview.js");
 document.getElementById("app").replaceChildren(root); // until here, `start.js` handles a missing file
 drawNotices({ election: role ? name : undefined });

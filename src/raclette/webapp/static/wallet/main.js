@@ -2,6 +2,7 @@
 import { checksummed, shortAddress } from "../lib/bytes.js";
 import { banner, insecureBanner, toast } from "../lib/components.js";
 import { fill, h } from "../lib/dom.js";
+import { guardDoubleClicks } from "../lib/double-clicks.js";
 import { watchNode } from "../lib/horizon.js";
 import { icon, identicon } from "../lib/icons.js";
 import { chainInfo } from "../lib/rpc.js";
@@ -116,6 +117,7 @@ const firstPoll = startSession(await enter(root, firstScreen));
 lockWhenHidden(() => Boolean(storedAccount(session.key.address)?.keystore));
 const brand = h(".brand", h("img", { src: new URL("../icon.svg", import.meta.url), alt: "" }), "Raclette");
 root.replaceChildren(h("main.page", h("h1", t("Connecting…")), h(".spinner")));
+guardDoubleClicks();
 await firstPoll;
 root.replaceChildren(h("main.stack", h("header.spread", title, profile), banners, content), h("nav", { "aria-label": t("Sections") }, brand, tabs));
 session.onChange = draw;

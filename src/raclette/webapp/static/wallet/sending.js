@@ -60,7 +60,5 @@ export function review(sheet, record, { title, label, top, details = /** @type {
   const ticks = doubts.map(([warning, consent], i) => [warning && banner("bad", warning), h("label.choice", h("input", { type: "checkbox", name: i }), consent)]);
   // The focus stays on the heading, so that a repeated Enter of the previous step does not confirm.
   const confirmation = form(label, confirm, top, facts(...details, !session.chain.treasury && [t("Fee"), feeText(fee)], after), warnings, ticks);
-  // Nor does the second click of a double click.
-  confirmation.addEventListener("click", event => event.detail > 1 && event.preventDefault());
   sheet.show(title, confirmation);
 }
