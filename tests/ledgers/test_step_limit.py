@@ -4,6 +4,7 @@ import gc
 import json
 import logging
 import re
+import signal
 import sys
 from dataclasses import replace
 from pathlib import Path
@@ -405,3 +406,54 @@ def test_proposer_includes_entry_behind_refused_ones():
     ledger = make_ledger(make_genesis(valid, "nakamoto", None, []), valid)
     sent = [ledger.decode(sign_entry(sample_key(0), chain_id=ledger.chain_id, data=b"%d" % one)) for one in range(4)]
     assert ledger.execute(CONTEXT, sent, DictState({}), strict=False).included == sent[3:]
+
+
+def test_exit_of_a_signal_handler_reaches_the_program_and_that_of_a_rule_does_not():
+    def rule(record, past):
+        return signal.raise_signal(signal.SIGTERM) if record.value == "signal" else sys.exit(3)
+
+    before = signal.signal(signal.SIGTERM, lambda *_: sys.exit(7))
+    try:
+        chain = Blockchain(valid=rule)
+        assert not chain.add_data("exit")
+        with pytest.raises(SystemExit, match="7"):
+            chain.add_data("signal")
+    finally:
+        signal.signal(signal.SIGTERM, before)
+
+
+@pytest.mark.parametrize("is_from_earlier_call", [True, False])
+def test_collected_generator_neither_charges_nor_ends_the_count(is_from_earlier_call):
+    def leave_garbage():
+        def scan(owner):
+            try:
+                yield
+            finally:
+                for _ in range(50):
+                    pass
+
+        owner = []
+        owner.append(scan(owner))
+        next(owner[0])
+
+    def count(collects):
+        if is_from_earlier_call:
+            (earlier := Steps(30)).call(leave_garbage)
+            earlier.used = 31
+
+        def work():
+            if not is_from_earlier_call:
+                leave_garbage()
+            (gc.collect if collects else int)()
+            for _ in range(100):
+                pass
+
+        (steps := Steps(10_000)).call(work)
+        return steps.used
+
+    gc.collect()
+    gc.disable()
+    try:
+        assert count(collects=True) == count(collects=False)
+    finally:
+        gc.enable()

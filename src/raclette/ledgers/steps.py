@@ -181,7 +181,10 @@ class Steps:
 
     def _on_call(self, frame: FrameType, event: str, argument: object) -> Any:
         """Check the depth of a new frame, and return its trace function; None if its lines are not counted."""
-        if self._is_paused or self._is_collecting:
+        if self._is_collecting:
+            frame.f_trace = None  # a generator that is being closed still has the trace function of its last run
+            return None
+        if self._is_paused:
             return None
         code = frame.f_code
         # A frame is one deeper than its caller, unless it is a comprehension. The frame of `call` has no entry: 0.
@@ -210,7 +213,8 @@ class Steps:
         """Trace a frame of user code: charge one step for each line, and for each `_SELF_JUMP`."""
         if event == "line" or (event == "opcode" and _jumps_to_itself(frame)):
             self.used += 1
-            if self.used > self.limit:
+            # An uncounted package may resume a generator of an earlier call, which must not end the running count.
+            if self.used > self.limit and self._call_frame is not None:
                 if frame.f_trace_opcodes:  # Python 3.11.0 loses a line event's error if an opcode event follows
                     frame.f_trace_opcodes = False
                 raise OutOfSteps(self)

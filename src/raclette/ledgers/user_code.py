@@ -8,13 +8,14 @@ code, which decide a transaction's outcome, from failures of the local machine, 
 """
 
 import errno
+import signal
 from collections.abc import Callable
 from pathlib import PurePath
 from traceback import walk_tb
 from typing import TypeVar, cast
 
 from raclette.chain.ledger import StateReader, StateWriter
-from raclette.ledgers.steps import RUNNING, STEPS_PER_ACCESS, Steps, make_room, spend
+from raclette.ledgers.steps import RUNNING, STEPS_PER_ACCESS, OutOfSteps, Steps, make_room, spend
 from raclette.primitives.errors import MachineRefuses, StoreDamaged, StoreRefused
 from raclette.primitives.text import sendable
 
@@ -113,7 +114,7 @@ def call_user_code(function: Callable[..., Result], *arguments: object, steps: S
 
     Raises TooLarge if it exceeds those or the memory, and EndsProgram if it exits. Raises MemoryError or RecursionError
     if the process itself is out of memory or stack, and MachineRefuses if it is out of file descriptors or cannot
-    count.
+    count. An exit from a signal handler propagates, as KeyboardInterrupt does.
     """
     make_room()  # raises Python's recursion limit if too little of it is left
     try:
@@ -146,12 +147,22 @@ def _call_translating_errors(function: Callable[..., Result], arguments: tuple[o
     except (Exception, KeyboardInterrupt):
         raise
     except BaseException as error:
+        if _comes_from_signal(error):
+            raise
         raise EndsProgram(type(error).__name__) from None
     # Outside the handlers, the exception is released, and with it the memory that the call's frames held.
     if isinstance(excess, OutOfMemory):
         # After a MemoryError, test the node's memory: this raises MemoryError again if the node itself has too little.
         bytearray(SPARE_BYTES)
     raise excess
+
+
+def _comes_from_signal(error: BaseException) -> bool:
+    """Return whether one of the program's signal handlers has raised this. Python runs them inside any other code."""
+    handlers = map(signal.getsignal, signal.valid_signals())
+    functions = (getattr(handler, "func", handler) for handler in handlers)  # `func` is that of a `partial`
+    codes = {getattr(function, "__code__", None) for function in functions}
+    return not isinstance(error, OutOfSteps) and any(frame.f_code in codes for frame, _ in walk_tb(error.__traceback__))
 
 
 def text_of(error: BaseException) -> str:
