@@ -388,6 +388,11 @@ def run_attack(
     results. `kernel="reference"` runs the engines instead; `"fast"` fails if there is no compiler. The default,
     `"auto"`, uses machine code if it can. Attacks with other settings run the engines, even with `"fast"`.
     """
+    if isinstance(strategy, type) or not all(callable(getattr(strategy, name, None)) for name in ("found", "heard")):
+        raise ConfigError(
+            f"the strategy {strategy!r:.60} is no object with the methods `found` and `heard`; pass one such as "
+            "Selfish(), or wrap a function of (ours, theirs, race) in Policy(…)"
+        )
     # The compiled loop reads moves from a table. `horizon_of` is None for a strategy that cannot be tabulated.
     is_compilable = rule == "heaviest" and not parameters and clock is true_clock and horizon_of(strategy) is not None
     if choose_kernel(kernel) == "fast" and is_compilable and protocol == BUILT_IN:

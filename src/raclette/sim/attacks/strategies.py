@@ -20,6 +20,8 @@ from collections.abc import Callable
 from enum import Enum
 from typing import NamedTuple, Protocol
 
+from raclette.primitives.errors import ConfigError
+
 
 class Fork(NamedTuple):
     """Two branches since they parted, in blocks. The first `shown` of `ours` are public."""
@@ -242,7 +244,8 @@ class Policy:
         return self._move(fork, Race.RELEVANT)
 
     def _move(self, fork: Fork, race: Race) -> Move:
-        match self._choose(fork.ours, fork.theirs, race):
+        action: object = self._choose(fork.ours, fork.theirs, race)
+        match action:
             case Action.ADOPT:
                 return ADOPT
             case Action.OVERRIDE:
@@ -251,6 +254,10 @@ class Policy:
                 return Move(fork.theirs)
             case Action.WAIT:
                 return WAIT
+        raise ConfigError(
+            f"the policy returned {action!r:.60} for ours={fork.ours}, theirs={fork.theirs}, race={race.name}; return "
+            "Action.ADOPT, Action.OVERRIDE, Action.MATCH or Action.WAIT"
+        )
 
 
 class Solved:
