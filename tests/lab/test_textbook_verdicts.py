@@ -351,6 +351,14 @@ def test_idle_run_shows_whether_a_users_protocol_owes_blocks(
 
 
 @pytest.mark.slow
+def test_halt_is_found_although_settle_is_shorter_than_twenty_gaps():
+    keys = liar("withhold-votes", 3) | {"stop": {"seconds": 60, "settle": 1}}
+    report = steady(IDLE_PBFT, crash(1, at="59s"), **keys)
+    assert report["stall"] == "halt"
+    assert "too short" not in report["violations"][0]["detail"]
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["pbft", "nakamoto"])
 @pytest.mark.parametrize("fault", [{"kind": "churn", "away": "3s"}, {"kind": "skip-time", "by": "1s", "nodes": [3]}])
 def test_tolerated_fault_that_outlasts_the_run_excuses_its_node(protocol, fault):

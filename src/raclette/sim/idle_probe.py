@@ -14,6 +14,7 @@ from raclette.sim.config import SimConfig, Workload
 _QUIET_FROM = 10 * SECOND
 # A protocol that makes fewer than two blocks in this further time counts as making them on demand.
 _WATCHED = 60 * SECOND
+_RESOLUTION = SECOND // 10
 
 
 def idle_block_gap(config: SimConfig) -> int | None:
@@ -35,7 +36,7 @@ def idle_block_gap(config: SimConfig) -> int | None:
         world.run_until(_QUIET_FROM)
         height = view_of(world.hosts[0]).head.number
         while len(times) < 2 and world.kernel.now < _QUIET_FROM + _WATCHED:
-            world.run_until(world.kernel.now + SECOND)
+            world.run_until(world.kernel.now + _RESOLUTION)
             if (head := view_of(world.hosts[0]).head.number) > height:
                 height = head
                 times.append(world.kernel.now)

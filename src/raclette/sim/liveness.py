@@ -176,6 +176,11 @@ class LivenessJudge:
         disturbances = [begin for begin in self._faults_begin if begin <= now] + ([0] if self._config.liars else [])
         return now - self._grown_at > _OVERDUE_GAPS * gap or any(begin >= self._grown_at for begin in disturbances)
 
+    def halt_known_at(self, now: int) -> int:
+        """Return the time from which a steady chain without a further block has halted; `now` if none is judged."""
+        gap = self._usual_gap(now)
+        return now if gap is None else (self._grown_at or 0) + _HALTED_GAPS * gap
+
     def _usual_gap(self, now: int) -> int | None:
         """Return the time in which a block is due, or the mean so far if that is longer; None if no halt is judged."""
         if self._grown_at is None or self._config.core or (gap := self._block_gap) is None:
@@ -299,7 +304,7 @@ def advise_longer_run(violations: Sequence[dict[str, Any]], stall: str, key: str
     `stall` is the failure's `Cause`, or empty.
     """
     is_only_stalled = violations and all(violation["checker"] in ("liveness", "progress") for violation in violations)
-    if is_only_stalled and stall not in _PERMANENT:
+    if is_only_stalled and stall not in _PERMANENT and stall != Cause.HALT:
         advice = f"the run may be too short for its network: raise {key} or the protocol's timeouts"
         if has_liars:
             violations[0]["detail"] += "; liars and faulty nodes together may have exceeded what the protocol tolerates"
