@@ -24,7 +24,7 @@ from raclette.lab.scenario.model import (
     Topology,
     Workload,
 )
-from raclette.lab.scenario.support import HOSTS, Ignored, Limited, Refused, Use
+from raclette.lab.scenario.support import HOSTS, Host, Ignored, Limited, Refused, Use
 from raclette.lab.scenario.values import show_duration, show_rate, show_share
 from raclette.protocols import PROTOCOLS
 from raclette.sim.liars import LIARS
@@ -100,9 +100,9 @@ Whole nodes, engines and the [testbed](../study/testbed.md) judge a run by the s
   group of nodes can reach a quorum. Miners need none, so a partition that never heals fails by its different heads.
   Under `hybrid`, the group with most of the running hash power must go on. A `silent` liar counts as down.
 - **A chain that makes blocks without transactions must still make them at the end.** If it has made none for three of
-  its usual gaps, or since the last fault began, the run waits for one during `stop.settle`. It fails if twenty gaps
-  have passed without one. For a user's protocol, a further run without faults shows whether it makes two blocks in an
-  idle minute. A halt in the last three gaps can go unseen.
+  its usual gaps, or since the last fault began, the run waits for one, and fails after twenty gaps. A halt in the last
+  three gaps can go unseen, and the testbed waits only for `stop.settle`. A user's protocol is judged so only if it
+  makes two blocks in an idle minute without faults; for rarer blocks, require a height with `stop.blocks`.
 - **The report's `stall`** gives the kind of failure: `no-quorum`, `node-down`, `split` (miners), `goal`, `work` or
   `halt`.
 - **A fault excuses a node only if it lasts for good**: it has no `for`, or it outlasts `stop.limit` in a run with a
@@ -234,10 +234,17 @@ def _support() -> str:
     """Return the table of the hosts' exceptions, with one row for all keys that are treated alike."""
     rows: dict[tuple[str, ...], list[str]] = {}
     for key in sorted({key for host in HOSTS for key in host.uses}):
-        rows.setdefault(tuple(_use_text(host.use_of(key)) for host in HOSTS), []).append(f"`{key}`")
+        rows.setdefault(tuple(_use_cell(host, key) for host in HOSTS), []).append(f"`{key}`")
     lines = [("key", *(host.name for host in HOSTS)), ("---",) * (len(HOSTS) + 1)]
     lines += [(", ".join(keys), *cells) for cells, keys in rows.items()]
     return "".join(f"| {' | '.join(line)} |\n" for line in lines)
+
+
+def _use_cell(host: Host, key: str) -> str:
+    """Return what a host does with a key. A limit on its table is only referred to, since it words other keys."""
+    use = host.use_of(key)
+    is_inherited = isinstance(use, Limited) and key not in host.uses
+    return f"yes, within the limit on `{key.rpartition('.')[0]}`" if is_inherited else _use_text(use)
 
 
 def _use_text(use: Use | None) -> str:
@@ -256,9 +263,9 @@ def _claims() -> str:
     rows = "".join(f"| `{name}` | {claim.text} |\n" for name, claim in claims.items() if claim)
     return (
         "More liars than a protocol tolerates need `--beyond` or `beyond = true`, which the report notes. "
-        "Liars count by their voting power. A run needs no flag, and gets the same note, if it is beyond the bound "
-        "only by unequal stakes or seats, by wiped validators, by the `quorum` or `faults` of `ballot`, or because "
-        "withheld blocks win consecutive seats of `hybrid`."
+        "Liars count by their voting power. No flag is needed if only these causes exceed the bound: "
+        "unequal stakes or seats, wiped validators, the `quorum` or `faults` of `ballot`, or withheld blocks that "
+        "win consecutive seats of `hybrid`. The report still notes it."
         "\n\n| protocol | tolerates |\n|---|---|\n" + rows
     )
 

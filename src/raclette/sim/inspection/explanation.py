@@ -242,7 +242,7 @@ def _explain_stall(run: Reading, detail: str) -> Explanation:
     honest = sorted(at for place, at in answers.items() if place not in run.liars)[:BETWEEN_MAX]
     events = [_proposal_event(run, said), *(_event_with_quorums(run, at) for at in honest)]
     signed = "; ".join(f"{run.describe(mark.topic)} by {run.names(mark.places)}" for mark in votes(said))
-    conclusion = f"The record has only these signatures: {signed}." if signed else ""
+    conclusion = f"That proposal got only these signatures: {signed}." if signed else ""
     return Explanation("Stall", detail, run.proposals[said], events, conclusion, blocks=[said.topic.block])
 
 
