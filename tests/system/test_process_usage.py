@@ -12,7 +12,8 @@ from system_features import needs_proc
 from raclette.cli.laboratory.load_command import show
 from raclette.deploy.cpu_readings import total, used_per
 from raclette.system import usage
-from raclette.system.usage import cpu_seconds_of, peak_memory
+from raclette.system.other_processes import cpu_seconds_of
+from raclette.system.usage import peak_memory
 
 
 @pytest.mark.parametrize(("system", "reported"), [("linux", 2_048), ("darwin", 2 << 20)])
@@ -25,7 +26,7 @@ def test_peak_memory_is_in_bytes(monkeypatch: pytest.MonkeyPatch, system: str, r
 @needs_proc
 def test_cpu_time_comes_from_proc_or_psutil_or_is_unknown(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     assert cpu_seconds_of(os.getpid()) == pytest.approx(time.process_time(), rel=0.2)
-    monkeypatch.setattr(usage, "Path", lambda _: tmp_path / "absent")
+    monkeypatch.setattr("raclette.system.other_processes.Path", lambda _: tmp_path / "absent")
     assert cpu_seconds_of(os.getpid()) == pytest.approx(time.process_time(), rel=0.2)
     monkeypatch.setitem(sys.modules, "psutil", None)
     assert cpu_seconds_of(os.getpid()) is None

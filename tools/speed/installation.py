@@ -20,7 +20,7 @@ from raclette.cli.laboratory.load import ACCOUNTS
 from raclette.cli.output import USAGE
 from raclette.deploy.cpu_readings import total
 from raclette.primitives.errors import RacletteError
-from raclette.system.usage import cpu_seconds_of
+from raclette.system.other_processes import cpu_seconds_of
 from raclette.wallet.client import RpcClient
 
 COMMAND_S = 1_200

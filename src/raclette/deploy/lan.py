@@ -7,7 +7,7 @@ from ipaddress import IPv4Address
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import quoted
-from raclette.system.network import interface_addresses
+from raclette.system.devices import interface_addresses
 
 # An address for documentation (RFC 5737), which only the default route reaches.
 _ROUTE_PROBE = ("192.0.2.1", 9)

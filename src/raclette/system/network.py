@@ -1,25 +1,13 @@
-"""Options of sockets, and this machine's network devices."""
+"""Options of sockets."""
 
-import os
 import socket
-import struct
 import sys
-from collections.abc import Iterator
 from contextlib import suppress
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING or sys.platform != "win32":
-    import fcntl
 
 # How long a probe waits for a connection within this machine. Windows takes two seconds to report a refusal.
 LOCAL_CONNECT_SECONDS = 0.1 if sys.platform == "win32" else 1.0
-# The ioctl SIOCGIFADDR, and the position of the IPv4 address in the `struct ifreq` that it returns.
-_GET_ADDRESS = 0xC0206921 if sys.platform == "darwin" else 0x8915
-_ADDRESS = slice(20, 24)
 # Some builds of Python, such as conda-forge's, lack this option's name. The numbers are those of `netinet/tcp.h`.
 _TCP_NOTSENT_LOWAT = 0x201 if sys.platform == "darwin" else 25
-# From `linux/if_tun.h`: the ioctl that creates a device, and the flags for IP packets without an extra header.
-_TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
 
 
 def prepare_listener(listener: socket.socket) -> None:
@@ -36,32 +24,3 @@ def limit_unsent(connection: socket.socket, size: int) -> None:
     if sys.platform != "win32":
         with suppress(OSError):  # an old kernel, or a connection that has just ended
             connection.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, size)
-
-
-def interface_addresses() -> Iterator[str]:
-    """Yield the IPv4 address of each network interface."""
-    if sys.platform == "win32":
-        import psutil
-
-        for addresses in psutil.net_if_addrs().values():
-            yield from (entry.address for entry in addresses if entry.family == socket.AF_INET)
-        return
-    with socket.socket(type=socket.SOCK_DGRAM) as probe:
-        for _, name in socket.if_nameindex():
-            with suppress(OSError):
-                # The request is a `struct ifreq` of 40 bytes. It fails for an interface without an IPv4 address.
-                yield socket.inet_ntoa(fcntl.ioctl(probe, _GET_ADDRESS, struct.pack("40s", name.encode()))[_ADDRESS])
-
-
-def open_tun(name: str) -> int:
-    """Create a TUN device in this network namespace; return its non-blocking descriptor. Raises OSError."""
-    if sys.platform == "win32":
-        raise OSError("Windows has no TUN devices")
-    descriptor = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
-    try:
-        # A `struct ifreq`: the name (16 bytes), the flags (2), and padding.
-        fcntl.ioctl(descriptor, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _IFF_TUN | _IFF_NO_PI))
-    except OSError:
-        os.close(descriptor)
-        raise
-    return descriptor

@@ -27,7 +27,7 @@ from raclette.cli.output import errors
 from raclette.deploy.cpu_readings import total, used_per
 from raclette.deploy.ports import free_port
 from raclette.primitives.errors import RacletteError
-from raclette.system.usage import cpu_seconds_of
+from raclette.system.other_processes import cpu_seconds_of
 
 MEMBERS, HOST = 3, "127.0.0.1"
 START_TIMEOUT_S, ANSWER_TIMEOUT_S, POLL_INTERVAL_S = 60.0, 30.0, 0.05

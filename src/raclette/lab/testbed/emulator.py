@@ -31,7 +31,7 @@ from raclette.primitives.units import SECOND
 from raclette.sim.models import NetworkModel, delay_number, delay_period, make_model, port_rates, transfer_times
 from raclette.sim.network import MILLION, Impairment, LinkFaults
 from raclette.sim.ports import FairPort, Transfer
-from raclette.system.network import open_tun
+from raclette.system.devices import open_tun
 
 # Largest packet; the devices split larger ones, so that a burst costs few system calls.
 MTU_BYTES = 16_000
