@@ -57,10 +57,12 @@ def _check_bodies(node: SyncingNode, turn: Turn, peer: bytes, ask: GetBodies) ->
     """Check the size and the receiver of a request for bodies."""
     limits, queue = node.sync.limits, node.sync._queue
     wanted = [queue._wanted[block_hash] for block_hash in ask.hashes]
+    # The same call may go on to give up another request to this peer, which only then makes it the last choice.
+    is_overtaken_since = any(each.peer == peer and each.overtaken for each in turn.requests_before.values())
     exceeds_batch = sum(entry.header.gas_used for entry in wanted) > node.sync._peers[peer].gas_batch
     if not 0 < len(wanted) <= (1 if exceeds_batch else limits.bodies_per_request):
         yield f"{len(wanted)} bodies are requested at once"
-    elif peer not in node.peers_to_ask(wanted[0]):
+    elif peer not in node.peers_to_ask(wanted[0]) and not is_overtaken_since:
         yield f"{peer!r} is asked for body {wanted[0].header.number}, but lacks it, rests, is slow or is not next"
     if any(peer in entry.refused or entry.body for entry in wanted):
         yield f"{peer!r} is asked for a body that it has refused, or that is here"

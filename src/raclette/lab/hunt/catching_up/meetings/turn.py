@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from raclette.lab.hunt.catching_up.meetings.blocks import HeaderRules, StoredBlocks
 from raclette.node.sync import Ask, Bodies, Headers, Import, Penalise, Sync, SyncEffect
 from raclette.node.sync.header_download import HeaderDownload
-from raclette.node.sync.peers import ANSWER_TIME, SyncPeer
+from raclette.node.sync.peers import ANSWER_TIME, ROUND_TRIP_MAX, SyncPeer
 from raclette.node.sync.queue import Wanted
 
 
@@ -106,15 +106,18 @@ class SyncingNode:
         """Return the peers to ask for the body: after a refusal only its source, if that is ready and quick."""
         ready = [peer for peer, at in self.body_holders(wanted).items() if at <= self.now]
         quick = [peer for peer in ready if not self.is_shunned(peer)]
-        is_source_next = wanted.refused and wanted.source in quick and not self._is_far(wanted.source)
+        quick = [peer for peer in quick if not any(self._is_far(peer, beside=other) for other in quick)]
+        is_source_next = wanted.refused and wanted.source in quick
         return [wanted.source] if is_source_next and not self._owes_slow_answer(wanted.source) else quick or ready
 
     def is_shunned(self, peer: bytes) -> bool:
         """Return whether the peer is slow, and has not answered a request that sync has given up."""
         return self.is_slow(peer) and self.sync._peers[peer].owed > self.sync._peers[peer].requests
 
-    def _is_far(self, peer: bytes) -> bool:
-        return self.sync._peers[peer].round_trip > self.sync.limits.slow
+    def _is_far(self, peer: bytes, beside: bytes) -> bool:
+        """Return whether the other peer gives four answers well within this one's round trip."""
+        answer_ns = self.sync._peers[beside].answer_ns or ROUND_TRIP_MAX
+        return self.sync._peers[peer].round_trip > self.sync.limits.slow + 4 * answer_ns
 
     def _owes_slow_answer(self, peer: bytes, sent: int = 0) -> bool:
         peer_state = self.sync._peers[peer]
