@@ -1,6 +1,6 @@
-"""Make the manual's PNG pictures of simulations: the replay page, two findings, and the revenue of selfish mining.
+"""Make the manual's pictures of simulations: the replay page, two findings, and the revenue of selfish mining.
 
-Run by `make pictures`; needs Chromium. The pictures are reduced to a palette, since the wheel carries them.
+Run by `make pictures`; needs Chromium. The pictures are compressed, since the wheel carries them.
 """
 
 import io
@@ -13,7 +13,7 @@ from chromium import Page
 from PIL import Image
 
 IMAGES = Path(__file__).parents[1] / "docs/img"
-WIDTH_MAX = 1366
+WIDTH_MAX, SCREENSHOT_WIDTH = 1366, 960
 SELFISH = "lab run selfish --set gamma=0,0.5,1 --set blocks=400000 --set engine_blocks=0 --set world_blocks=0"
 
 
@@ -23,10 +23,14 @@ def raclette(*words: str) -> None:
 
 
 def save(png: bytes, name: str) -> None:
-    """Write a picture with at most WIDTH_MAX columns and 128 colours."""
+    """Write a picture with at most WIDTH_MAX columns, as a smaller WebP or else with 128 colours."""
     picture = Image.open(io.BytesIO(png)).convert("RGB")
     picture.thumbnail((WIDTH_MAX, picture.height))
-    picture.quantize(128, Image.Quantize.FASTOCTREE).save(IMAGES / name, optimize=True)
+    if name.endswith(".webp"):
+        picture.thumbnail((SCREENSHOT_WIDTH, picture.height))
+        picture.save(IMAGES / name, quality=40, method=6)
+    else:
+        picture.quantize(128, Image.Quantize.FASTOCTREE).save(IMAGES / name, optimize=True)
 
 
 def write_findings(folder: Path) -> None:
@@ -58,12 +62,12 @@ def main() -> None:
         try:
             page.emulate(WIDTH_MAX, height=900)
             page.open((folder / "run.html").as_uri())
-            save(page.screenshot(), "film.png")
+            save(page.screenshot(), "film.webp")
             page.emulate(WIDTH_MAX, height=768)
             write_findings(folder)
             for finding in ("fork", "inspector"):
                 page.open((folder / f"{finding}.html").as_uri())
-                save(page.screenshot(), f"{finding}.png")
+                save(page.screenshot(), f"{finding}.webp")
         finally:
             page.close()
 
