@@ -46,6 +46,8 @@ ENGINE_LOOKUPS = {
     "src/raclette/engine/contract.py": "`optional_members`",
     "src/raclette/exams/engine/kit.py": "reports the handlers that a kit replica lacks",
     "src/raclette/protocols/kit/lab/lemmas.py": "compares the `proof` of a class with that of its bases",
+    "src/raclette/sim/inspection/facts.py": "a replay reads the committee, and notes who calls the kit",
+    "src/raclette/sim/inspection/state.py": "a replay reads every attribute",
 }
 # Files that look up or assign ledger members by name, or test a ledger against a protocol outside the contract.
 LEDGER_LOOKUPS = {

@@ -180,7 +180,7 @@ def test_a_mistake_in_an_attack_does_not_look_like_safety(old, new, code, cause)
 
 def test_a_finding_spells_out_each_lie_on_one_line():
     BUGS["unjustified"].write(Path())
-    assert "forks sought among 4 replicas" in hunt("unjustified --tactic forks --seeds 12 --jobs 1 --out found", 1)
+    assert "lemma-prepare-is-justified" in hunt("unjustified --tactic forks --seeds 12 --jobs 1 --out found", 1)
     text = Path("found/replay.json").read_text()
     assert re.search(r'"say".*"child of', text)
     assert "choice" not in text

@@ -20,10 +20,12 @@ from raclette.sim.simulate import simulate
 LIAR = 3
 
 
-def failing(how: str, payments: int = 8) -> NodeSchedule:
+def failing(how: str, payments: int = 8, network: str = "lan") -> NodeSchedule:
     load = Workload(count=payments, interval=SECOND // 2)
     liars = {LIAR: LiarSpec.of("delay")} if how in LASTING else {}
-    config = SimConfig(protocol="pbft", nodes=5, observers=1, workload=load, liars=liars, settle=60 * SECOND)
+    config = SimConfig(
+        protocol="pbft", nodes=5, observers=1, network=network, workload=load, liars=liars, settle=60 * SECOND
+    )
     return NodeSchedule(config, (EngineError(how, LIAR if liars else 4, times=payments),))
 
 
@@ -37,11 +39,12 @@ def test_nodes_settle_after_injected_engine_errors(how: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("bug", "how", "checker"), [("R32", "buffered", "no-honest-ban"), ("R33", "decides", "liveness")]
+    ("bug", "how", "network", "checker"),
+    [("R32", "buffered", "wan", "no-honest-ban"), ("R33", "decides", "lan", "liveness")],
 )
-def test_injected_errors_show_bugs_of_the_engine_restart(bug: str, how: str, checker: str) -> None:
+def test_injected_errors_show_bugs_of_the_engine_restart(bug: str, how: str, network: str, checker: str) -> None:
     with find_mutant("pbft", bug).plant():
-        assert checker in play(failing(how, 40), "nodes").checkers
+        assert checker in play(failing(how, 40, network), "nodes").checkers
 
 
 @pytest.mark.slow

@@ -63,10 +63,10 @@ def test_summary_of_an_exception_has_the_users_line_and_the_story(tactic, condit
         assert " ".join(" ".join(finding["story"]).split()) in told
 
 
-def test_exception_gets_a_story_although_its_first_seed_has_none():
+def test_exception_is_shrunk_in_a_run_with_a_story_although_its_first_seed_has_none():
     Bug("own", "qbft", edits=(("self.keep(Prepared(quorum))", "raise KeyError"),)).write(Path())
     first, *later = hunt("own --first 1 --seeds 3 --jobs 1 --shrink 0 --json", 1)["findings"]
-    assert (first["tactic"], first["folder"], first["story"]) == ("engines", "hunt-own-1", [])
+    assert (first["tactic"], first["folder"], first["story"]) == ("engines", "", [])
     assert sum(bool(finding["story"]) for finding in later) == 1
 
 

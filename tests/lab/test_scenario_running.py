@@ -179,7 +179,7 @@ def test_an_exception_is_a_failed_seed_and_never_tried_again(monkeypatch: pytest
         calls.append(self)
         raise InvariantBroken("two heads")
 
-    monkeypatch.setattr(Simulation, "run", break_down)
+    monkeypatch.setattr(Simulation, "steps", break_down)
     outcome = run("")
     assert [violation["checker"] for violation in outcome.violations] == ["exception"]
     assert not outcome.agreed

@@ -453,7 +453,9 @@ def test_collected_generator_neither_charges_nor_ends_the_count(is_from_earlier_
 
     gc.collect()
     gc.disable()
+    callbacks, gc.callbacks[:] = gc.callbacks[:], []  # those of other libraries add steps, as the manual says
     try:
         assert count(collects=True) == count(collects=False)
     finally:
+        gc.callbacks[:] = callbacks
         gc.enable()

@@ -24,7 +24,7 @@ from raclette.lab.hunt.finding import REPLAY, Replay, write_finding
 from raclette.lab.hunt.invariant_names import check_invariants, invariant_names
 from raclette.lab.hunt.ledger_seeds import SEEDS_PER_LEDGER, first_seed_of, ledger_of_seed
 from raclette.lab.hunt.omitted import without_options
-from raclette.lab.hunt.outcome import DIED, EXCEPTION, NARRATED, SIMPLEST_FIRST, TIMEOUT, Breach, Outcome
+from raclette.lab.hunt.outcome import DIED, NARRATED, SIMPLEST_FIRST, TIMEOUT, Breach, Outcome
 from raclette.lab.hunt.pool import run_seeds
 from raclette.lab.hunt.shrink import Shrinker, drop_unplayed
 from raclette.lab.hunt.tactic import Schedule
@@ -255,7 +255,7 @@ def simplicity(finding: Finding) -> tuple[int, int]:
 
 
 def _shrink_and_save_findings(config: HuntConfig, findings: list[Finding]) -> None:
-    """Shrink and write the simplest finding of up to `FINDINGS_MAX` checkers, and the first exception with a story."""
+    """Shrink and write the simplest finding of up to `FINDINGS_MAX` checkers."""
     checkers: list[str] = []
     for finding in sorted(findings, key=simplicity):
         checker = finding.breach.checker
@@ -263,12 +263,6 @@ def _shrink_and_save_findings(config: HuntConfig, findings: list[Finding]) -> No
             checkers.append(checker)
             if checker not in (TIMEOUT, DIED):  # a run that hung or killed its worker process is not repeated here
                 shrink_and_save(finding, config.folder(finding.seed, len(checkers) - 1), config)
-    # The exception shrunk above may have no story, so add one that has, even beyond `FINDINGS_MAX`.
-    narrated = next(
-        (other for other in findings if other.breach.checker == EXCEPTION and other.tactic in NARRATED), None
-    )
-    if narrated is not None and not narrated.shrunk:
-        shrink_and_save(narrated, config.folder(narrated.seed, len(checkers)), config)
 
 
 def shrink_and_save(finding: Finding, folder: Path, config: HuntConfig) -> None:
