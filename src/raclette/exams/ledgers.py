@@ -9,6 +9,7 @@ bring its whole exam, as `EXAM` in its module `lab.exam`, which takes precedence
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -18,8 +19,9 @@ from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.exams.ledger.samples import ExamState, begin, claim, run
 from raclette.exams.ledger.suite import LedgerSamples, MakeLedger, questions
 from raclette.ledgers import find_ledger, lab_of, module_of
-from raclette.ledgers.kit import RAISED
+from raclette.ledgers.kit import RAISED, OwnLedger
 from raclette.ledgers.samples import Demand, kit_of
+from raclette.ledgers.steps import Steps
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.question import Question
@@ -70,6 +72,26 @@ def exam_of(name: str) -> Exam:
     if module is not None and hasattr(module, "exam_samples"):
         return Exam(make, module.exam_samples(CHAIN))
     return Exam(make, _samples_from_workload(name))
+
+
+def warning_of_cache(name: str) -> str:
+    """Return a warning if the samples cost other steps in a fresh process than later; else "". Call it first."""
+    exam, counts = exam_of(name), []
+    with suppress(Exception):  # the exam itself reports a ledger that raises
+        for _ in range(2):
+            ledger, entries, valid = begin(exam.make, exam.samples)
+            if not isinstance(ledger, OwnLedger):
+                return ""
+            state, steps = ExamState(entries), Steps(ledger.steps_max * len(valid))
+            for transaction in valid:
+                ledger._attempt(transaction, state, steps)
+            counts.append(steps.used)
+    if len(set(counts)) < 2:
+        return ""
+    return (
+        f"the sample actions take {counts[0]:,} steps in a fresh process, and {counts[1]:,} when repeated; remove the "
+        "cache, or a restarted node may reject the others' blocks"
+    )
 
 
 def variants_of(name: str) -> Sequence[tuple[dict[str, Any], Exam]]:
