@@ -438,6 +438,8 @@ class PbftAdversary(CommitteeAdversary[Core]):
         view = random.choice((core.view, core.view + 1 + random.below(100), random.below(FAR)))
         height = random.choice((core.final.number + 1 + random.below(core.parameters.window), random.below(FAR)))
         block_hash = random.bytes(32)
+        if view == core.view and height <= core.final.number + core.parameters.window:
+            height += FAR  # a real vote would follow here, and the two would get the spammer convicted
         match random.below(6) if self.has_vote else 3:  # a non-member can send only case 3, the unsigned STATUS
             case 0:
                 return core.own_commit(view, height, block_hash, self.me)
