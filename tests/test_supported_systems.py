@@ -81,7 +81,7 @@ def test_scripts_use_only_tools_that_macos_has(file: Path) -> None:
         (
             r"[\"']/(proc|sys|dev/shm)\b",
             {"cli/benchmarks/all.py", "cli/ethereum/dev.py", "lab/testbed/namespaces.py", "system/usage.py"}
-            | {"deploy/launcher.py", "live/transport/tls.py", "store/view.py"},
+            | {"deploy/launcher.py", "live/transport/tls.py", "store/view.py", "system/other_processes.py"},
         ),
         (
             r"os\.(sched_[gs]etaffinity|posix_fa|O_DIRECT\b|O_TMPFILE|O_PATH|pipe2|eventfd|pidfd|waitid\b|fork)|prctl"

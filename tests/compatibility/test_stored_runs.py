@@ -5,6 +5,7 @@ If a run fails, the change would split a network at its upgrade, or let a valida
 
 import pkgutil
 import re
+from collections import Counter
 from functools import cache
 from importlib import import_module
 from typing import Literal, get_args, get_origin
@@ -88,7 +89,19 @@ def replay_reception(genesis, sample):
     replica.replay(sample["now"], sample["frames"])
     assert replica.faults == []
     assert plain(replica.node.chain.head) == sample["head"]
-    assert {tuple(map(bytes.fromhex, record)) for record in sample["records"]} <= replica.records
+    stored = {tuple(map(bytes.fromhex, record)) for record in sample["records"]}
+    if genesis["config"]["protocol"]["name"] != "mysticeti":
+        assert stored <= replica.records
+        return
+    # A proposer chooses its transactions, and up to 0.25 it repeated final ones. So its own vertices may differ, but
+    # each must still be stored, and all its votes are the same.
+    kinds = [
+        Counter(key if key.startswith(b"said/") else key.partition(b"/")[0] for key, _ in records)
+        for records in (stored - replica.records, replica.records - stored)
+    ]
+    assert kinds[0] <= kinds[1]
+    assert kinds[0].keys() <= {b"said/vertex", b"vertex", b"body"}
+    assert kinds[0][b"vertex"] == kinds[0][b"said/vertex"] >= kinds[0][b"body"]
 
 
 def check_message(engine, payload, expected):

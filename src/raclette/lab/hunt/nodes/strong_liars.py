@@ -18,7 +18,7 @@ from raclette.sim.config import SimConfig
 from raclette.sim.faults import SlowLink
 from raclette.sim.liars import LIARS, LiarSpec
 
-_STREAM = 271
+_STREAM = 272
 _KINDS = ("covert",) * 4 + ("adversary", "replay")
 # The payments of a long run, and the time between two.
 _PAYMENTS, _INTERVAL_NS = 80, SECOND // 2
