@@ -1,6 +1,6 @@
 // Entry point of the election pages: the choice of a page by the URL's path. `webapp/site.py` has the routes.
 import { banner } from "../lib/components.js";
-import { guardDoubleClicks } from "../lib/double-clicks.js";
+import { guardDoubleClicks } from "../lib/dom.js";
 import { watchNode } from "../lib/horizon.js";
 import { NodeError, chainInfo } from "../lib/rpc.js";
 import { t } from "../lib/texts.js";

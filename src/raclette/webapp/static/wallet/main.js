@@ -1,8 +1,7 @@
 // Entry point of the wallet: the frame with its tabs and banners, and the choice of a view by the URL's fragment.
 import { checksummed, shortAddress } from "../lib/bytes.js";
 import { banner, insecureBanner, toast } from "../lib/components.js";
-import { fill, h } from "../lib/dom.js";
-import { guardDoubleClicks } from "../lib/double-clicks.js";
+import { fill, guardDoubleClicks, h } from "../lib/dom.js";
 import { watchNode } from "../lib/horizon.js";
 import { icon, identicon } from "../lib/icons.js";
 import { chainInfo } from "../lib/rpc.js";
