@@ -18,12 +18,13 @@ VOTERS = {"protocol": "pbft", "fidelity": "engine", "nodes": 7, "stop": {"blocks
 WHOLE = {"protocol": "pbft", "nodes": 4, "workload": {"count": 5}}
 
 
-# The digests are those of commit ffce92e1, which had none of these keys. Whole nodes have changed since.
+# The miners' digests are those of commit ffce92e1, which had none of these keys. The voters' is newer, since each
+# validator now receives a body only once. Whole nodes have changed too.
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("given", "model", "digest"),
     [
-        (VOTERS, "internet-2019", "f79a2432ccf7ab47"),
+        (VOTERS, "internet-2019", "6f97042b930dc19b"),
         (MINERS, "internet-2019", "898ced164ab8245f"),
         (MINERS, "constant", "ba6fe80d99edd7fe"),
     ],
