@@ -44,11 +44,11 @@ def write_findings(folder: Path) -> None:
     unchecked = "--without certificates --without view-quorum"
     run(f"hunt pbft --mutant P1 --tactic rivals --first 456 --seeds 1 --out fork {unchecked}")
     run("hunt pbft --replay fork/replay.json --page fork.html")
-    run("new protocol hasty")
-    source = folder / "hasty.py"
+    run("new protocol faulty")
+    source = folder / "faulty.py"
     source.write_text(source.read_text().replace("gave_up.round < round - 1", "gave_up.round < round"))
-    run("hunt hasty --tactic forks --first 7 --seeds 1 --out found")
-    run("hunt hasty --replay found/replay.json --page inspector.html")
+    run("hunt faulty --tactic forks --first 7 --seeds 1 --out found")
+    run("hunt faulty --replay found/replay.json --page inspector.html")
 
 
 def main() -> None:
