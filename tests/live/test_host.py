@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+import time
 from types import SimpleNamespace
 
 import pytest
@@ -252,6 +253,24 @@ def test_timers_fire_once_are_replaced_and_cancelled_even_behind_a_barrier() -> 
         await until(lambda: len(alice.node.of(Fired)) == 2, "two timers fire")
         assert [event.name for event in alice.node.events if isinstance(event, Fired)] == ["replaced", "last"]
         disk.may_finish.release(2)
+        await alice.host.stop()
+
+    uvloop.run(story())
+
+
+def test_timers_of_one_event_fire_by_their_delays_although_the_process_is_preempted() -> None:
+    class Preempted(tuple):
+        def __iter__(self):
+            for effect in super().__iter__():
+                yield effect
+                time.sleep(0.01)
+
+    async def story() -> None:
+        alice = StubHost(1)
+        await alice.host.start()
+        alice.host.apply_effects(Preempted((SetTimer("later", 7 * MILLISECOND), SetTimer("sooner", 5 * MILLISECOND))))
+        await until(lambda: len(alice.node.of(Fired)) == 2, "two timers fire")
+        assert [event.name for event in alice.node.of(Fired)] == ["sooner", "later"]
         await alice.host.stop()
 
     uvloop.run(story())

@@ -261,6 +261,7 @@ class LiveHost:
         # The lead (ns) of the node's time over the system clock, as last reported to the node.
         self._reported_lead_ns = 0
         self._timers: dict[str, asyncio.TimerHandle] = {}
+        self._timers_to_start: dict[str, float] = {}  # the delays in seconds that the current event has set
         self._sealer = Sealer(make_searcher, self._on_sealed) if make_searcher is not None else None
         self._ended = asyncio.Event()  # wakes `wait`; set by `end`, `stop` and a failure
         self._alive = False  # True from the start until the host stops or fails
@@ -551,6 +552,8 @@ class LiveHost:
                 queued.append(effect)
             else:
                 handler(effect)
+        if self._timers_to_start:
+            self._start_timers()
         if queued:
             self.effects.add(queued)
             # Back-pressure: deliver no frames until the effects queued so far are done.
@@ -566,12 +569,17 @@ class LiveHost:
 
     def _set_timer(self, effect: SetTimer) -> None:
         self._cancel_timer(effect)
-        delay = max(0, effect.delay) / SECOND
-        self._timers[effect.name] = asyncio.get_running_loop().call_later(delay, self._on_timer, effect.name)
+        self._timers_to_start[effect.name] = max(0, effect.delay) / SECOND
+
+    def _start_timers(self) -> None:
+        # The loop reads its clock for each timer. With the shortest first, no pause in between can change their order.
+        for name, delay in sorted(self._timers_to_start.items(), key=lambda timer: timer[1]):
+            self._timers[name] = asyncio.get_running_loop().call_later(delay, self._on_timer, name)
+        self._timers_to_start.clear()
 
     def _cancel_timer(self, effect: SetTimer | CancelTimer) -> None:
-        timer = self._timers.pop(effect.name, None)
-        if timer is not None:
+        self._timers_to_start.pop(effect.name, None)
+        if (timer := self._timers.pop(effect.name, None)) is not None:
             timer.cancel()
 
     def _seal(self, effect: Seal | StopSealing) -> None:
