@@ -32,6 +32,8 @@ SCENARIOS = {
 def journals(tmp_path, monkeypatch):
     monkeypatch.setenv("RACLETTE_PATH", str(Path(__file__).parent / "probe"))
     monkeypatch.setenv("PROBE_JOURNALS", str(tmp_path))
+    # The verdict first measures a user's protocol in a run of its own, which would write into the same journals.
+    monkeypatch.setattr("raclette.sim.liveness.idle_block_gap", lambda config: None)
     return tmp_path
 
 
