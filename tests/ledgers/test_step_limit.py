@@ -7,6 +7,7 @@ import re
 import signal
 import sys
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -408,11 +409,26 @@ def test_proposer_includes_entry_behind_refused_ones():
     assert ledger.execute(CONTEXT, sent, DictState({}), strict=False).included == sent[3:]
 
 
-def test_exit_of_a_signal_handler_reaches_the_program_and_that_of_a_rule_does_not():
-    def rule(record, past):
-        return signal.raise_signal(signal.SIGTERM) if record.value == "signal" else sys.exit(3)
+def end_program(*_):
+    sys.exit(7)
 
-    before = signal.signal(signal.SIGTERM, lambda *_: sys.exit(7))
+
+def uninstall_and_end(number, frame):
+    signal.signal(number, signal.SIG_IGN)
+    sys.exit(7)
+
+
+class Ending:
+    def __call__(self, number, frame):
+        end_program()
+
+
+@pytest.mark.parametrize("handler", [end_program, uninstall_and_end, Ending(), partial(end_program, 0)])
+def test_exit_of_a_signal_handler_reaches_the_program_and_that_of_a_rule_does_not(handler):
+    def rule(record, past):
+        return signal.raise_signal(signal.SIGTERM) if record.value == "signal" else end_program()
+
+    before = signal.signal(signal.SIGTERM, handler)
     try:
         chain = Blockchain(valid=rule)
         assert not chain.add_data("exit")

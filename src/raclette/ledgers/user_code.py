@@ -8,8 +8,8 @@ code, which decide a transaction's outcome, from failures of the local machine, 
 """
 
 import errno
-import signal
 from collections.abc import Callable
+from itertools import pairwise
 from pathlib import PurePath
 from traceback import walk_tb
 from typing import TypeVar, cast
@@ -158,11 +158,14 @@ def _call_translating_errors(function: Callable[..., Result], arguments: tuple[o
 
 
 def _comes_from_signal(error: BaseException) -> bool:
-    """Return whether one of the program's signal handlers has raised this. Python runs them inside any other code."""
-    handlers = map(signal.getsignal, signal.valid_signals())
-    functions = (getattr(handler, "func", handler) for handler in handlers)  # `func` is that of a `partial`
-    codes = {getattr(function, "__code__", None) for function in functions}
-    return not isinstance(error, OutOfSteps) and any(frame.f_code in codes for frame, _ in walk_tb(error.__traceback__))
+    """Return whether a signal handler has raised this. It runs inside any code, and is passed that code's frame."""
+    calls = pairwise(frame for frame, _ in walk_tb(error.__traceback__))
+    return not isinstance(error, OutOfSteps) and any(
+        argument is caller
+        for caller, callee in calls
+        for value in callee.f_locals.values()
+        for argument in (value if type(value) is tuple else (value,))  # `*arguments` is a tuple
+    )
 
 
 def text_of(error: BaseException) -> str:
