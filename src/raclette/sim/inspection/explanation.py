@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from raclette.primitives.signing import Claim
 from raclette.primitives.units import MILLISECOND
-from raclette.sim.inspection.facts import Decision, Said, Topic
+from raclette.sim.inspection.facts import Decision, Topic, Utterance
 from raclette.sim.inspection.reading import Reading
 
 # The most witnesses, and the most restarts and changes of leader, that are told: the last ones.
@@ -156,7 +156,7 @@ def _on(run: Reading, marks: Sequence[Mark]) -> str:
     return quorums and f", counting {quorums}"
 
 
-def _proposal_event(run: Reading, said: Said) -> KeyEvent:
+def _proposal_event(run: Reading, said: Utterance) -> KeyEvent:
     number = run.proposals[said]
     author = run.place_of(said.own.author) if said.own else run.steps[number].node
     receivers = {step.node for step in run.steps if step.received == said}
@@ -229,11 +229,11 @@ def _explain_stall(run: Reading, detail: str) -> Explanation:
     if not waiting:
         return Explanation("Stall", detail, _last_change(run))
 
-    def votes(proposal: Said) -> list[Mark]:
+    def votes(proposal: Utterance) -> list[Mark]:
         topics = (each for each in run.signers if each._replace(kind=proposal.topic.kind) == proposal.topic)
         return [Mark(topic, frozenset(run.signers[topic])) for topic in topics]
 
-    def has_quorum(proposal: Said) -> bool:
+    def has_quorum(proposal: Utterance) -> bool:
         return any(run.is_quorum(run.steps[run.proposals[proposal]], mark.places) for mark in votes(proposal))
 
     said = next((each for each in waiting if not has_quorum(each)), waiting[0])

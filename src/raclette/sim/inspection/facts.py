@@ -18,7 +18,8 @@ from raclette.protocols.kit.messaging import Speaker
 from raclette.sim.hidden_runs import silenced
 from raclette.sim.log import short_hash
 
-NOBODY = -1
+# A replica's *place* is its index in the run. This one stands for a key that no replica has.
+NO_PLACE = -1
 _ROUND_NAMES = ("view", "round", "iteration")
 _TRACED_METHODS = ("say", "keep", "finalize")
 
@@ -31,7 +32,7 @@ class Topic(NamedTuple):
     block: str
 
 
-class Said(NamedTuple):
+class Utterance(NamedTuple):
     """A message with its author's signature `own`, if it has one author, and the signatures that it `carries`."""
 
     topic: Topic
@@ -60,7 +61,7 @@ class Facts:
         if header.number and header.parent_hash != ZERO_HASH:
             self.headers.setdefault(short_hash(header.hash), header)
 
-    def read(self, message: Any) -> Said:
+    def read(self, message: Any) -> Utterance:
         """Return the facts of any protocol's message. Raises whatever a malformed one causes."""
         message = getattr(message, "inner", None) or message
         place, claims = place_of(message), message.claims()
@@ -69,7 +70,9 @@ class Facts:
             self.add_header(header)
             block = block if block in self.headers else ""
         own = claims[0] if author_of(message) else None
-        said = Said(Topic(message.kind, place.view, block), own, claims[bool(own) :], proposes(message) and bool(block))
+        said = Utterance(
+            Topic(message.kind, place.view, block), own, claims[bool(own) :], proposes(message) and bool(block)
+        )
         self.round_name = next((name for name in _ROUND_NAMES if hasattr(message, name)), self.round_name)
         if own is not None:
             # Where a proposal's signature is also its author's vote, the vote names the topic.

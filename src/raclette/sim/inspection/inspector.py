@@ -14,7 +14,7 @@ from raclette.engine.effects import Broadcast, CancelTimer, Effect, Finalize, Pe
 from raclette.engine.events import BlockReceived, Event, Received, Started, TimerFired
 from raclette.protocols.committee import Committee
 from raclette.sim.harness.world import NON_VALIDATOR
-from raclette.sim.inspection.facts import Decision, Facts, Said, committee_of, tracing_callers
+from raclette.sim.inspection.facts import Decision, Facts, Utterance, committee_of, tracing_callers
 from raclette.sim.inspection.state import own_paths, state_of
 from raclette.sim.inspection.values import CUT, ValueWriter, unreadable
 from raclette.sim.inspection.wording import describe_effect, describe_event, milliseconds
@@ -56,11 +56,11 @@ class Step:
     is_start: bool = False
     is_outage: bool = False  # a crash, or the start after one
     # The event's message and the node id that delivered it, or the name of its timer.
-    received: Said | None = None
+    received: Utterance | None = None
     peer: bytes = b""
     timer: str = ""
     # What the effects at these positions did.
-    sent: dict[int, Said] = field(default_factory=dict)
+    sent: dict[int, Utterance] = field(default_factory=dict)
     decided: dict[int, Decision] = field(default_factory=dict)
     timers_set: dict[int, str] = field(default_factory=dict)
     committee: Committee | None = None

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Mapping
 from string import ascii_uppercase
 
 from raclette.primitives.signing import Claim
-from raclette.sim.inspection.facts import NOBODY, Said, Topic
+from raclette.sim.inspection.facts import NO_PLACE, Topic, Utterance
 from raclette.sim.inspection.inspector import Inspector, Step
 from raclette.sim.log import short_hash
 
@@ -24,13 +24,13 @@ class Reading:
         self.signed_at: dict[Claim, int] = {}
         self.signers: dict[Topic, dict[int, int]] = defaultdict(dict)
         self.seen_at: dict[str, int] = {}
-        self.proposals: dict[Said, int] = {}
+        self.proposals: dict[Utterance, int] = {}
         # For each step: the one that first sent its message or set its timer, and the messages that it first sends.
         self.causes: list[int | None] = []
-        self.news: list[list[Said]] = []
+        self.news: list[list[Utterance]] = []
         self.routine: set[int] = set()  # the steps with only statuses, repetitions or idle timers
-        self._sent_at: dict[tuple[bytes, Said], int] = {}
-        self._received: set[tuple[int, Said]] = set()
+        self._sent_at: dict[tuple[bytes, Utterance], int] = {}
+        self._received: set[tuple[int, Utterance]] = set()
         self._timer_set_at: dict[tuple[int, str], int] = {}
         for number, step in enumerate(self.steps):
             self._index(number, step)
@@ -54,7 +54,7 @@ class Reading:
         if not (is_news or self.news[-1] or step.decided or step.is_outage or step.has_raised):
             self.routine.add(number)
 
-    def _is_new_word(self, node_id: bytes, said: Said) -> bool:
+    def _is_new_word(self, node_id: bytes, said: Utterance) -> bool:
         """Return whether the node sends a signature of its own for the first time, or else an unsigned block."""
         if said.own is None:
             return said.proposes
@@ -64,7 +64,7 @@ class Reading:
         self._add_block(number, block)
         for claim in claims:
             self.signed_at.setdefault(claim, number)
-            if (topic := self.facts.topics.get(claim.digest)) and (place := self.place_of(claim.author)) != NOBODY:
+            if (topic := self.facts.topics.get(claim.digest)) and (place := self.place_of(claim.author)) != NO_PLACE:
                 self._add_block(number, topic.block)
                 self.signers[topic].setdefault(place, number)
 
@@ -81,8 +81,8 @@ class Reading:
         return next((short_hash(each.parent_hash) for each in self.facts.headers.values() if each.number == 1), "")
 
     def place_of(self, node_id: bytes) -> int:
-        """Return the first place with this key, or NOBODY."""
-        return self.inspector.ids.index(node_id) if node_id in self.inspector.ids else NOBODY
+        """Return the first place with this key, or NO_PLACE."""
+        return self.inspector.ids.index(node_id) if node_id in self.inspector.ids else NO_PLACE
 
     def names(self, places: Iterable[int]) -> str:
         """List the replicas at these places."""
@@ -120,7 +120,7 @@ class Reading:
         """Return a suffix with the topic's round, if it has one."""
         return "" if topic.round is None else f" ({self.facts.round_name} {topic.round})"
 
-    def deed(self, said: Said) -> str:
+    def deed(self, said: Utterance) -> str:
         """Word the sending of a message."""
         if not said.proposes:
             return f"sends {self.describe(said.topic)}"
@@ -147,4 +147,4 @@ class Reading:
         if (got := step.received) is None:
             return step.timer and f"the timer {step.timer!r}"
         place = self.place_of(got.own.author if got.own else step.peer)
-        return ("" if place == NOBODY else f"{self.names([place])}'s ") + self.describe(got.topic)
+        return ("" if place == NO_PLACE else f"{self.names([place])}'s ") + self.describe(got.topic)
