@@ -88,7 +88,8 @@ exceeds the hash power by at most six standard deviations) and `double-spend` (n
 ### What each host supports
 
 A key has its effect on every host unless this table lists it or its table. An ignored key gets a note in the report,
-and so does a fault that was planned for after the run's end.
+and so does a fault that was planned for after the run's end. "None" means that the host refuses every entry, "not done"
+that it skips the key and lists it as skipped, and "its own" that it has other choices.
 
 SUPPORT
 ## Verdicts

@@ -56,10 +56,9 @@ def _check(
 
 LENIENT_CHECK = partial(_check, lenient=True)
 CLAIM = FaultTolerance(
-    "less than a third of the seats of every committee: f = floor((n - 1) / 3) of those that genesis names, and of "
-    f"the hash power so little that work elects a worse committee with probability {RISK_LIMIT:g} at most; no snail "
-    "block being reverted that is stable_depth deep; an honest miner recording each final block within patience "
-    "snail blocks (Pass and Shi 2017, Hybrid Consensus)",
+    "less than a third of the seats of every committee, and so little hash power that work elects a worse one with "
+    f"probability {RISK_LIMIT:g} at most; the specification has the further assumptions (Pass and Shi 2017, Hybrid "
+    "Consensus)",
     _check,
 )
 
