@@ -48,6 +48,7 @@ class Costs:
         messages: Their number per decision among n replicas.
         formula: The same as text.
         all_propose: Every replica proposes in every round, instead of one leader.
+        rotates: Each block has another leader, who proposes as soon as a quorum has voted for the block before.
     """
 
     title: str
@@ -55,6 +56,7 @@ class Costs:
     messages: Callable[[int], int]
     formula: str
     all_propose: bool = False
+    rotates: bool = False
     hops: Hops | None = None
 
 

@@ -63,6 +63,7 @@ _BFT_HEAD = """
 A row's figures are for its numbers of replicas, in this order; a single figure applies to all. Times are in message
 delays. Delta and Mysticeti's leader timeout are {patience} delays. A slope of -1 means that doubling the replicas
 halves the throughput. Delays, messages and signatures leave out Mysticeti's first round, which is empty here (MYS-38).
+HotStuff's bound on throughput counts only the copies to a quorum, since the next leader then begins to send.
 
 | quantity | replicas | paper | Raclette | tolerance |
 |---|---|---|---|---|

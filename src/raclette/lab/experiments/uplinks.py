@@ -1,7 +1,8 @@
 """Experiment: throughput of engines by number of replicas, with uplinks of capacity B and all load offered at once.
 
-A single leader sends each transaction n - 1 times, which limits the chain to B / (n - 1). If all replicas propose, it
-orders about B (Danezis et al. 2022, Narwhal and Tusk; Babel et al. 2024, Mysticeti, section 6).
+A single leader sends each transaction n - 1 times, which limits the chain to B / (n - 1), or to about half as much
+again if leaders rotate. If all replicas propose, the chain orders about B
+(Danezis et al. 2022, Narwhal and Tusk; Babel et al. 2024, Mysticeti, section 6).
 """
 
 from math import log
@@ -50,6 +51,7 @@ def _throughput_row(settings: Settings, protocol: str, n: int) -> Row:
     """Measure transactions per second among n replicas; the row passes if the uplinks can carry that many."""
     from raclette.sim.engines import run_engines
     from raclette.sim.engines.run import WORK_START
+    from raclette.sim.harness.seats import quorum_of
     from raclette.sim.models import Lan
 
     bits_per_s = settings.whole("mbit_s") * 1_000_000
@@ -79,8 +81,10 @@ def _throughput_row(settings: Settings, protocol: str, n: int) -> Row:
     # The run lasts from the submission at `WORK_START` until the last replica has finalised the last block.
     ended = max(decision.settled[-1] for decision in report.decisions)
     throughput = sum(decision.items for decision in report.decisions) * SECOND / (ended - WORK_START)
-    # Each proposer's uplink must carry each of its transactions to n - 1 others.
-    capacity = bits_per_s / 8 / ITEM_BYTES / (n - 1) * proposers
+    # A proposer sends each transaction to n - 1 others. The next leader of a rotation waits only for a quorum's copies,
+    # and then sends on its own uplink while the remaining ones leave.
+    copies = quorum_of(n) - 1 if _COSTS[protocol].rotates else n - 1
+    capacity = bits_per_s / 8 / ITEM_BYTES / copies * proposers
     return compare_to_bounds(
         f"transactions a second, {protocol}",
         {"n": n},

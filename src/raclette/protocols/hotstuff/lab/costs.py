@@ -12,6 +12,7 @@ COSTS = Costs(
     # HS-6: two views, each with a broadcast and votes to two leaders.
     messages=lambda n: 2 * (n - 1) + 2 * 2 * (n - 1),
     formula="6 (n - 1)",
+    rotates=True,
     hops=Hops(
         paper=Paper("Malkhi and Nayak 2023, HotStuff-2", "section 4"),
         delays=5,  # hops from submission to finality, without faults
