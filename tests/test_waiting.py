@@ -22,6 +22,7 @@ EXCEPTIONS = {
     "clients/run.py:wait_for": "polls a bounded number of times, outside pytest",
     "library/history_rules.py:Kind": "keeps a peer silent as a fault; any length must pass",
     "library/test_delivery.py:test_connect_sees_a_link_that_came_before_a_long_turn": "a longer turn passes, too",
+    "live/test_host.py:Preempted": "is the pause between two calls as a fault; a longer one passes, too",
     "live/test_kill_node.py:kill_again_and_again": "draws the moments of kills; any moment must pass",
     "live/test_kill_node.py:settled": "a deadline of a minute, whose message names the late nodes",
     "live/test_rolling_upgrade.py:until": "a deadline of minutes, whose message names the last answer",

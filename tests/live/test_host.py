@@ -258,13 +258,16 @@ def test_timers_fire_once_are_replaced_and_cancelled_even_behind_a_barrier() -> 
     uvloop.run(story())
 
 
-def test_timers_of_one_event_fire_by_their_delays_although_the_process_is_preempted() -> None:
-    class Preempted(tuple):
-        def __iter__(self):
-            for effect in super().__iter__():
-                yield effect
-                time.sleep(0.01)
+class Preempted(tuple):
+    """Effects between which the process loses its processor."""
 
+    def __iter__(self):
+        for effect in super().__iter__():
+            yield effect
+            time.sleep(0.01)
+
+
+def test_timers_of_one_event_fire_by_their_delays_although_the_process_is_preempted() -> None:
     async def story() -> None:
         alice = StubHost(1)
         await alice.host.start()
