@@ -25,7 +25,7 @@ TOLERANCE = 0.2
 # The uplinks limit the throughput if sending a block to all replicas takes at least this many message delays.
 _SENDING_DELAYS_MIN = 5
 # With fewer blocks, a run's start and end decide the slope; with fewer transactions in each, votes and headers do.
-_BLOCKS_MIN, _ITEMS_MIN = 10, 100
+_BLOCKS_MIN, _ITEMS_MIN = 20, 100
 # A run ends before the protocols' longest timeouts.
 _DEADLINE_S = 600
 # The most message delays that a decision of a measured protocol takes.
@@ -162,7 +162,7 @@ EXPERIMENT = Experiment(
         Parameter("mbit_s", "uplink of each replica (Mbit/s)", 100, 1, 10_000, whole=True),
         Parameter("delay_ms", "delay of every message (ms)", 2, 1, 1_000, whole=True),
         Parameter("items", "transactions in a full block", 400, 1, 10_000, whole=True),
-        Parameter("blocks", "full blocks per proposer", 20, 1, 1_000, quick=10, whole=True),
+        Parameter("blocks", "full blocks per proposer", 20, 1, 1_000, whole=True),
     ),
     run=run,
     departures="timeouts of minutes, and for mysticeti pace_ms = 0",
