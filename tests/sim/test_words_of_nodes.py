@@ -43,8 +43,8 @@ def test_node_crash_raises_only_missing_links_at_its_peers(protocol: str) -> Non
     crash = Crash(10 * SECOND, 3, "lose", lasting=20 * SECOND)
     said = words(SimConfig(protocol, nodes=6, observers=2, workload=LOAD, faults=(crash,)))
     started = ["+joining", "-joining"]
-    # Where blocks are found by work, one miner less is nothing to mend.
-    missed = [] if protocol in ("nakamoto", "ballot") else ["+missing-links", "-missing-links"]
+    # Where nobody votes, one miner less is nothing to mend.
+    missed = [] if protocol == "nakamoto" else ["+missing-links", "-missing-links"]
     assert {index: lines for index, lines in said.items() if index != 3} == {
         index: started + (missed if index < 3 else []) for index in (0, 1, 2, 4, 5)
     }
