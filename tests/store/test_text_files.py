@@ -41,6 +41,7 @@ _OWN = {
     "lab/mutants/page.py",
     "lab/scenario/library.py",
     "ledgers/evm/contracts/__init__.py",
+    "system/other_processes.py",
     "system/usage.py",
     "live/server_copies.py",
     "sim/models.py",
