@@ -124,7 +124,7 @@ def test_hunt_notices_a_confirmation_after_giving_up(folder: Path) -> None:
     (folder / "agora.py").write_text(source)
     done = raclette(folder, "hunt", "agora", "--seeds", "10", "--shrink", "0")
     assert done.returncode == 1
-    assert re.search(r"evidence at [nr]\d+: honest replica", done.stdout)
+    assert re.search(r"evidence at ([nr]\d+): the honest \1 is convicted of contradiction-confirm", done.stdout)
 
 
 @pytest.mark.long
