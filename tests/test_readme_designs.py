@@ -146,7 +146,7 @@ def test_effect_of_the_attack_stays_on_the_screen(terminal):
 @pytest.mark.long
 def test_hunt_finds_the_planted_bug_and_names_the_replay_that_readme_opens(terminal, tmp_path):
     hunt, replay = [line for line in COMMANDS if "hunt" in line.words]
-    (advice,) = re.findall(r"replay: (raclette hunt .*)", terminal(hunt.text))
-    assert {*advice.split(), "--explore"} == set(replay.words)
+    (advice,) = re.findall(r"see why: (raclette hunt .*)", terminal(hunt.text))
+    assert advice.split() == list(replay.words)
     (page,) = re.findall(r"page: (\S+)", terminal(replay.text))
-    assert "Inside a replica" in (tmp_path / page).read_text("utf-8")
+    assert "share no replica" in (tmp_path / page).read_text("utf-8")
