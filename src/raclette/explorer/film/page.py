@@ -59,7 +59,6 @@ class Film:
     quorum: int = 0  # the votes that decide, where each validator has one; otherwise 0
     inspection: Mapping[str, Any] = field(default_factory=dict)  # from `inspector_data`
     story: Sequence[str] = ()  # the run round by round
-    is_finding: bool = False  # whether the reader looks for a bug, and so gets the finding's screen
 
 
 # Script files in dependency order.

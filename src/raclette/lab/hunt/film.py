@@ -50,7 +50,6 @@ def film_finding(replay: Replay, outcome: Outcome, recorder: FilmRecorder, comma
         quorum=quorum,
         inspection=inspector_data(run, explain_outcome(outcome, run)),
         story=outcome.story,
-        is_finding=bool(broken and recorder.inspector.steps),
     )
 
 
