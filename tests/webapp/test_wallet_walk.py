@@ -164,3 +164,15 @@ def test_two_members_join_pay_write_vote_and_stamp(tmp_path, nodes, schemes):
         assert {*maria.ask(loaded)} == {network.page}
         assert maria.errors == jonas.errors == []
     assert {screen: found for screen, found in findings.items() if found} == {}
+
+
+@pytest.mark.slow
+def test_double_click_on_create_account_does_not_skip_the_passphrase(tmp_path):
+    skip = "document.querySelector('form .secondary')"
+    click = skip + ".dispatchEvent(new MouseEvent('click', {detail: %d, cancelable: true}))"
+    with network_up(tmp_path / "network", "--ledger=community", "-n1") as network, Member(tmp_path) as member:
+        member.open(network.page)
+        member.use("Create account", "Skip: test money only")
+        assert member.ask(click % 2) is False, "the second half of the double click reached the button"
+        member.ask(click % 1)
+        member.sees("No activity yet")

@@ -104,6 +104,7 @@ for (const type of ["dragover", "dragleave", "drop"]) {
 }
 
 addEventListener("hashchange", () => openedLink().path === "join" && location.reload());
+guardDoubleClicks();
 watchNode(chainInfo);
 const link = openedLink();
 let firstScreen = link.path === "accounts" && "welcome";
@@ -116,7 +117,6 @@ const firstPoll = startSession(await enter(root, firstScreen));
 lockWhenHidden(() => Boolean(storedAccount(session.key.address)?.keystore));
 const brand = h(".brand", h("img", { src: new URL("../icon.svg", import.meta.url), alt: "" }), "Raclette");
 root.replaceChildren(h("main.page", h("h1", t("Connecting…")), h(".spinner")));
-guardDoubleClicks();
 await firstPoll;
 root.replaceChildren(h("main.stack", h("header.spread", title, profile), banners, content), h("nav", { "aria-label": t("Sections") }, brand, tabs));
 session.onChange = draw;
