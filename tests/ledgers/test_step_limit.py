@@ -1,6 +1,7 @@
 """Tests that user code ends, whatever a transaction or query passes to it."""
 
 import gc
+import inspect
 import json
 import logging
 import re
@@ -421,6 +422,26 @@ def uninstall_and_end(number, frame):
 class Ending:
     def __call__(self, number, frame):
         end_program()
+
+
+def end_after_a_look_at_the_caller():
+    caller = inspect.currentframe().f_back
+    sys.exit(caller.f_lineno)
+
+
+@pytest.mark.parametrize(
+    "end",
+    [
+        end_after_a_look_at_the_caller,
+        lambda: end_program(inspect.currentframe()),
+        lambda: end_program("too large", inspect.currentframe()),
+    ],
+)
+def test_exit_of_a_helper_that_holds_its_callers_frame_refuses_the_value(end):
+    def rule(record, past):
+        return end()
+
+    assert not Blockchain(valid=rule).add_data("exit")
 
 
 @pytest.mark.parametrize("handler", [end_program, uninstall_and_end, Ending(), partial(end_program, 0)])

@@ -9,9 +9,11 @@ code, which decide a transaction's outcome, from failures of the local machine, 
 
 import errno
 from collections.abc import Callable
+from inspect import getargvalues
 from itertools import pairwise
 from pathlib import PurePath
 from traceback import walk_tb
+from types import FrameType
 from typing import TypeVar, cast
 
 from raclette.chain.ledger import StateReader, StateWriter
@@ -158,14 +160,20 @@ def _call_translating_errors(function: Callable[..., Result], arguments: tuple[o
 
 
 def _comes_from_signal(error: BaseException) -> bool:
-    """Return whether a signal handler has raised this. It runs inside any code, and is passed that code's frame."""
+    """Return whether a signal handler has raised this. It is passed a number, then the interrupted code's frame."""
     calls = pairwise(frame for frame, _ in walk_tb(error.__traceback__))
     return not isinstance(error, OutOfSteps) and any(
-        argument is caller
+        isinstance(number, int) and frame is caller
         for caller, callee in calls
-        for value in callee.f_locals.values()
-        for argument in (value if type(value) is tuple else (value,))  # `*arguments` is a tuple
+        for number, frame in pairwise(_positional_arguments(callee))
     )
+
+
+def _positional_arguments(frame: FrameType) -> list[object]:
+    """Return the present values of a call's positional parameters, with those of `*arguments`."""
+    names, starred, _, values = getargvalues(frame)
+    further = values.get(starred) if starred else None
+    return [*map(values.get, names[: frame.f_code.co_argcount]), *(further if type(further) is tuple else ())]
 
 
 def text_of(error: BaseException) -> str:
