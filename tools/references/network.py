@@ -262,7 +262,9 @@ that peer is asked for one block at a time until it reconnects.
 
 Sync repeats a request only at a peer with room that would have answered twice by now; one of unknown speed gets it
 at the bound below. Answers share the receiver's link, which can starve a connection, so no request for bodies
-expires while any link is busy. A peer's speed is unknown until it has sent a body, so with fewer missing blocks than
+expires while any link is busy. A peer cuts a connection that starves for
+{TransportLimits().silence_timeout // SECOND} s (`not-reading`); the receiver then reconnects and goes on.
+A peer's speed is unknown until it has sent a body, so with fewer missing blocks than
 peers, a slow peer can hold one until that bound.
 
 A node *offers* a transaction by an `IHAVE` with its size, instead of pushing it, if the transaction has more than
