@@ -7,6 +7,7 @@ import logging
 import re
 import signal
 import sys
+import weakref
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -442,6 +443,21 @@ def test_exit_of_a_helper_that_holds_its_callers_frame_refuses_the_value(end):
         return end()
 
     assert not Blockchain(valid=rule).add_data("exit")
+
+
+def test_exit_of_a_signal_handler_reaches_the_program_through_a_helper_with_a_dead_proxy():
+    def helper(proxy, number):
+        signal.raise_signal(number)
+
+    def rule(record, past):
+        helper(weakref.proxy(Ending()), signal.SIGTERM)
+
+    before = signal.signal(signal.SIGTERM, end_program)
+    try:
+        with pytest.raises(SystemExit, match="7"):
+            Blockchain(valid=rule).add_data("signal")
+    finally:
+        signal.signal(signal.SIGTERM, before)
 
 
 @pytest.mark.parametrize("handler", [end_program, uninstall_and_end, Ending(), partial(end_program, 0)])

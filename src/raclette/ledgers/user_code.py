@@ -163,7 +163,7 @@ def _comes_from_signal(error: BaseException) -> bool:
     """Return whether a signal handler has raised this. It is passed a number, then the interrupted code's frame."""
     calls = pairwise(frame for frame, _ in walk_tb(error.__traceback__))
     return not isinstance(error, OutOfSteps) and any(
-        isinstance(number, int) and frame is caller
+        frame is caller and isinstance(number, int)  # in this order, since `isinstance` can run a proxy's code
         for caller, callee in calls
         for number, frame in pairwise(_positional_arguments(callee))
     )
