@@ -87,11 +87,12 @@ class StubHost:
         number: int,
         *,
         gate_threads: int = 1,
+        gate: StubGate | None = None,
         store: MemoryStore | None = None,
         limits: TransportLimits | None = None,
     ) -> None:
         self.transport = transport_for(number, limits=limits)
-        self.node = StubNode(self.transport.node_id)
+        self.node = StubNode(self.transport.node_id, gate=gate or StubGate())
         self.store = store or MemoryStore()
         self.host = LiveHost(
             self.node,

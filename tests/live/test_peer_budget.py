@@ -4,14 +4,13 @@ import asyncio
 import math
 import time
 from collections.abc import Callable
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from live_stubs import StubGate
+from live_stubs import StubGate, until
 
 from raclette.live.addresses import network_of
-from raclette.live.frame_checks import FrameScheduler
+from raclette.live.frame_checks import JOB_BYTES, FrameScheduler
 from raclette.live.peer_budget import ACCOUNTS_MAX, BudgetLimits, PeerBudget
 from raclette.node.host import Lane, Parcel
 from raclette.primitives.signing import Ed25519Verifier
@@ -75,7 +74,7 @@ def test_scheduler_delivers_validators_first_and_other_networks_in_turn() -> Non
             Ed25519Verifier(),
             None,  # type: ignore[arg-type]  # nothing is paused here
             deliver,
-            lambda peer, reason: refused.append(reason),
+            lambda peer, reason, frame: refused.append(reason),
             Peers(),
             threads=0,
             limits=limits,
@@ -107,7 +106,7 @@ def test_scheduler_does_nothing_more_for_a_network_without_allowance() -> None:
         Ed25519Verifier(),
         None,  # type: ignore[arg-type]  # nothing is paused here
         lambda peer, parcel: 0.0,
-        lambda peer, reason: None,
+        lambda peer, reason, frame: None,
         Peers(),
         threads=0,
         limits=limits,
@@ -122,7 +121,7 @@ def scheduler_for(peers: Peers, gate: StubGate, deliver: Callable[[bytes, Parcel
     limits = BudgetLimits(background_share=0.5, network_burst=0.0, network_share=0.0, total_burst=9.0)
     none: Any = None  # nothing is paused here
     return FrameScheduler(
-        gate, Ed25519Verifier(), none, deliver, lambda peer, reason: None, peers, threads=0, limits=limits
+        gate, Ed25519Verifier(), none, deliver, lambda peer, reason, frame: None, peers, threads=0, limits=limits
     )
 
 
@@ -240,9 +239,22 @@ def test_time_for_cutting_is_charged_also_if_a_frame_stays_whole() -> None:
     asyncio.run(story())
 
 
-def test_peer_that_leaves_while_its_frame_is_checked_is_still_charged() -> None:
-    limits = BudgetLimits(network_burst=0.5, network_share=0.0, total_burst=9.0)
-    scheduler = FrameScheduler(StubGate(), Ed25519Verifier(), None, None, None, Peers(), threads=0, limits=limits)
-    departed = SimpleNamespace(gone=True, network="flooder", in_background=False)
-    scheduler._deliver_and_charge(departed, [object()], seconds=1.0)
-    assert scheduler._budget.is_spent("flooder")
+@pytest.mark.parametrize("threads", [0, 1])
+def test_peer_that_leaves_while_its_frame_is_opened_is_still_charged(threads) -> None:
+    class SlicingGate(StubGate):
+        def prepare(self, frame):
+            while True:
+                self.opened.append(b"slice")
+                yield 0
+
+    async def story() -> None:
+        limits, gate = BudgetLimits(network_burst=0.0, network_share=0.0, total_burst=9.0), SlicingGate()
+        scheduler = FrameScheduler(gate, Ed25519Verifier(), None, None, None, Peers(), threads=threads, limits=limits)
+        scheduler.receive(b"flooder", Lane.BLOCKS, bytes(JOB_BYTES + 1))
+        await until(lambda: len(gate.opened) > 1, "the first slices")
+        assert not scheduler._budget.is_spent("flooder"), "a useful answer would earn its time back"
+        scheduler.forget(b"flooder")
+        await until(lambda: scheduler._budget.is_spent("flooder"), "the charge")
+        scheduler.close()
+
+    asyncio.run(story())

@@ -5,7 +5,8 @@ turns frames, timers and clients' requests into calls of the node, and carries o
 
 Input: the transport gives `on_frame` a peer's bytes and their `Lane`, a priority class. The `scheduler` queues them,
 and has the node's *gate* decode and verify them. `_on_parcel` delivers the result, a *parcel*, to the node. Against
-floods, the scheduler limits the CPU time that non-validators may use; a useful parcel earns some of it back.
+floods, the scheduler shares the CPU time among all peers, and limits that of non-validators; a useful parcel earns some
+of it back.
 
 Output: `apply_effects` treats effects in two ways.
 
@@ -111,7 +112,7 @@ class HostSettings:
     """Settings of a host. `data_dir` is watched for disk space; `peer_budget` limits non-validators' CPU time.
 
     `gate_threads` verify signatures off the loop, which helps only with idle cores: four nodes on two cores showed no
-    gain beyond noise. With 0, a body of 1,000 unknown transactions blocks the loop for about 70 ms.
+    gain beyond noise.
 
     With 0 threads, `signature_process` lets a child process verify the Ed25519 certificates of a long block download.
     """
@@ -642,10 +643,10 @@ class LiveHost:
         """Return why a frame is refused unread, or an empty string."""
         return self._rater.refuses(peer, frame) if self._rater is not None else ""
 
-    def _on_refused_frame(self, peer: bytes, reason: str) -> None:
+    def _on_refused_frame(self, peer: bytes, reason: str, frame: bytes = b"") -> None:
         self.faults[reason] += 1
-        if not self._outdated.excuses(peer, reason):  # a newer release may send transactions unknown to ours
-            self._handle_event(Misbehaved(self.now(), peer, reason))
+        is_excused = self._outdated.excuses(peer, reason)  # a newer release may send transactions unknown to ours
+        self._handle_event(Misbehaved(self.now(), peer, "newer-rules" if is_excused else reason, frame[:1], len(frame)))
 
     @property
     def _disk_hangs(self) -> bool:

@@ -61,3 +61,9 @@ class DecodeMemo:
             self._old, self._young, self._bytes = self._young, {}, 0
         self._young[transaction.raw] = transaction
         self._bytes += len(transaction.raw)
+
+    def remember_all(self, transactions: Sequence[Transaction]) -> None:
+        """Cache the transactions of one frame so that none displaces another, even if they overfill a generation."""
+        displaced = {tx.raw: tx for tx in transactions if tx.raw not in self._young}
+        self._young.update(displaced)
+        self._bytes += sum(map(len, displaced))

@@ -14,7 +14,7 @@ The `runtime_checkable` protocols are optional abilities of a gate or node, whic
 `now` is the host's time in nanoseconds, `peer` a node's public key, and a *link* the connection to a peer.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from enum import IntEnum
 from typing import Any, NamedTuple, Protocol, TypeAlias, runtime_checkable
 
@@ -59,13 +59,15 @@ class Parcel(NamedTuple):
 class DeferringVerifier:
     """A verifier for one frame, which lets the gate leave slow checks to the host.
 
-    For a long run of headers, the gate may add the claims of their certificates to `deferred` instead of calling
-    `holds`. The host must verify all of them before it delivers the parcel.
+    The gate may add claims to `deferred` instead of calling `holds`. The host must verify all of them before it
+    delivers the parcel.
     """
 
     def __init__(self, verifier: Verifier) -> None:
         self._verifier = verifier
         self.deferred: list[Claim] = []
+        # Set by the gate for a long run of headers, after which more will follow, so that a worker process pays off.
+        self.is_bulk = False
 
     def holds(self, claim: Claim) -> bool:
         """Verify a claim at once."""
@@ -88,6 +90,14 @@ class SplitsFrames(Protocol):
 
     def cut(self, frame: bytes) -> Sequence[bytes]:
         """Return equivalent smaller frames. Never raises."""
+
+
+@runtime_checkable
+class PreparesFrames(Protocol):
+    """A gate that decodes a large frame's transactions in advance, so that its `open` then returns quickly."""
+
+    def prepare(self, frame: bytes) -> Iterator[int]:
+        """Yield the number of transactions decoded so far, after every few milliseconds. Raises as `open` does."""
 
 
 class NodeStarted(NamedTuple):
@@ -119,11 +129,16 @@ class Delivered(NamedTuple):
 
 
 class Misbehaved(NamedTuple):
-    """The host has refused a peer's frame, as malformed or unverifiable. The node lowers that peer's score."""
+    """The host has refused a peer's frame, as malformed or unverifiable. The node lowers that peer's score.
+
+    If the gate has read the frame, `first_byte` tells its type and `size` its bytes.
+    """
 
     now: int
     peer: bytes
     reason: str
+    first_byte: bytes = b""
+    size: int = 0
 
 
 class Fired(NamedTuple):
@@ -312,6 +327,7 @@ __all__ = [
     "Noted",
     "Notice",
     "Parcel",
+    "PreparesFrames",
     "RatesPeers",
     "Seal",
     "SetTimer",

@@ -232,7 +232,7 @@ class Host:
         peer = self._world.hosts[frame.sender].node_id
         if isinstance(opened, PeerFault):
             self.misbehaved[opened.reason] = self.misbehaved.get(opened.reason, 0) + 1
-            return Misbehaved, (peer, opened.reason)
+            return Misbehaved, (peer, opened.reason, frame.payload[:1], len(frame.payload))
         return Delivered, (peer, opened)
 
     def happen(self, queued: QueuedEvent) -> None:

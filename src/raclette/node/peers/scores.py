@@ -61,6 +61,7 @@ PENALTIES: Mapping[str, int] = MappingProxyType(
         # The message's type is unknown here, and may be of a newer release. For consensus messages see `points_for`.
         "frame-empty": 0,
         "bad-tag": 0,
+        "newer-rules": 0,
         # The frame was dropped, because its sender has used up its ration (`rations`).
         "over-ration": 0,
         # A decoder of ours failed.
