@@ -214,7 +214,7 @@ class Curve:
 
 @dataclass(frozen=True)
 class Trouble:
-    """Longest waits of whole nodes in `place`, of which node 0 crashed (`died_ms`) or equivocated (`lied_ms`).
+    """Longest waits of whole nodes in `place`, whose leader crashed (`died_ms`) or equivocated (`lied_ms`).
 
     A wait is None if its run failed with the error `why`, or ended with a transaction not final. `virtual_s` is the
     length of the shortest run that ended so. `timeout_parameter` names the parameter behind the leader's `timeout_ms`.
@@ -504,7 +504,7 @@ class Trial:
         return _load_of(outcome.offered_rate, waits, len(waits) * outcome.pace / SECOND)
 
     def trouble(self) -> Trouble:
-        """Measure single transactions while node 0 crashes, and while it equivocates."""
+        """Measure single transactions while the leader crashes, and while it equivocates."""
         place = self.place
         settings = replace(
             self.comparison, nodes=place.nodes, network=place.network, seconds=FAULT_RUN_S, rate=1, warm_up=0

@@ -155,8 +155,8 @@ def trouble_conditions(troubles: Sequence[Trouble]) -> str:
     excess = f" One liar is more than {listed(over_tolerance)} can tolerate there." if over_tolerance else ""
     # A run lasts `FAULT_RUN_S` seconds, and the crash its middle third.
     return (
-        f"Faults were run on whole nodes with {troubles[0].place}, at one transaction a second. The faulty leader "
-        f"was node 0, which under mining is just one miner. Its crash lasted {FAULT_RUN_S // 3} s, and a client tried "
+        f"Faults were run on whole nodes with {troubles[0].place}, at one transaction a second. Under mining, the "
+        f"faulty leader is just one miner. Its crash lasted {FAULT_RUN_S // 3} s, and a client tried "
         f"another node after {Workload().patience // SECOND} s.{excess}"
     )
 

@@ -57,7 +57,7 @@ STEADY_BLOCKS = 5
 # The label of each case in a figure's legend.
 _CASE_LABELS = {
     "calm": "nothing wrong",
-    "crash": "node 0 down",
+    "crash": "leader down",
     "liar": "one node that lies",
     "partition": "the network in two halves",
 }

@@ -10,6 +10,7 @@ hurts another; see docs/study/compare-protocols.md.
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from statistics import mode
 from typing import Any
 
 from raclette.lab.tolerance import too_many
@@ -22,6 +23,7 @@ from raclette.sim.config import MINING_INTERVAL_S, NODES_MAX, SimConfig, Workloa
 from raclette.sim.faults import Crash, Fault, Partition
 from raclette.sim.liars import LIARS, LiarSpec
 from raclette.sim.models import NetworkSpec
+from raclette.sim.simulate import Simulation, view_of
 
 # The fewest nodes among which every protocol tolerates one liar. The bound of `ballot` is a ninth of the weight.
 NODES_DEFAULT = 10
@@ -37,11 +39,11 @@ FINALITY_TIME_FACTOR = 10
 WARM_UP_PARTS = 10
 CASES: Mapping[str, str] = {
     "calm": "nothing goes wrong",
-    "crash": "node 0 is down for a third of the load",
+    "crash": "the leader is down for a third of the load",
     "liar": "node 0 equivocates (without an adversary for the protocol, it runs twice with one key)",
     "partition": "two halves do not hear each other for a third of the load",
 }
-_LEADER = 0  # the node that crashes or lies
+_FIRST_LEADER = 0  # the node that lies
 
 
 @dataclass(frozen=True)
@@ -145,13 +147,14 @@ def case_of(comparison: Comparison, job: Job) -> Case:
     liars: dict[int, LiarSpec] = {}
     parameters = parameters_of(comparison, job.protocol)
     if job.case == "crash":
-        faults = (Crash(start + third, _LEADER, lasting=third),)
+        calm = case_of(comparison, Job(job.protocol, "calm", job.seed)).config
+        faults = (Crash(start + third, _leader_at(calm, start + third), lasting=third),)
     elif job.case == "partition":
         half = comparison.nodes // 2
         groups = (tuple(range(half)), tuple(range(half, comparison.nodes)))
         faults = (Partition(start + third, groups, lasting=third),)
     elif job.case == "liar":
-        liars = {_LEADER: LiarSpec(lie_in(job.protocol))}
+        liars = {_FIRST_LEADER: LiarSpec(lie_in(job.protocol))}
     config = SimConfig(
         protocol=job.protocol,
         ledger=comparison.ledger,
@@ -166,6 +169,15 @@ def case_of(comparison: Comparison, job: Job) -> Case:
     )
     hash_power = [1] * comparison.nodes
     return Case(config, beyond=too_many(job.protocol, liars, comparison.nodes, hash_power, parameters))
+
+
+def _leader_at(config: SimConfig, time: int) -> int:
+    """Simulate up to `time` (ns), and return the leader that most nodes name; node 0 if the protocol names none."""
+    world = Simulation(config).world
+    world.run_until(time)
+    indices = {"0x" + host.node_id.hex(): host.index for host in world.hosts}
+    named = (view_of(host).consensus().get("leader") for host in world.hosts)
+    return mode([indices[leader] for leader in named if leader in indices] or [_FIRST_LEADER])
 
 
 def block_time(protocol: str, parameters: Mapping[str, Any]) -> int:

@@ -37,7 +37,7 @@ QUESTIONS = (
     *(
         Question(f"Longest pause with {trouble}", case, "pause_s", "pauses least", "pause about as long")
         for case, trouble in (
-            ("crash", "node 0 down"),
+            ("crash", "leader down"),
             ("liar", "one node that lies"),
             ("partition", "the network in two halves"),
         )
