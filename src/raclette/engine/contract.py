@@ -199,7 +199,7 @@ class HealthReport(NamedTuple):
     # Whether committees are drawn at random, so that a working validator may cast no vote for many blocks.
     draws: bool = False
     # The number of leader changes for lack of progress (such as view changes), and the block height at which the engine
-    # last restarted that count. None means that it counts from the start of the term.
+    # last restarted that count. None means that it counts from the start of the term, or of the node.
     leaders_given_up: int = 0
     counted_from: int | None = None
     # Whether this node has abandoned a leader, and does not vote until the others do so too.

@@ -116,7 +116,7 @@ class HostCollector(Collector):
         )
         behind = max(0, facts.highest - facts.height)  # the height that peers credibly claim, less ours
         yield GaugeMetricFamily("raclette_blocks_behind", "Blocks behind the peers' height", behind)
-        yield CounterMetricFamily("raclette_view_changes", "Leaders abandoned", monitor.view_changes)
+        yield CounterMetricFamily("raclette_view_changes", "Leaders abandoned for a failure", monitor.view_changes)
         yield CounterMetricFamily("raclette_votes", "Votes sent", facts.votes_cast)
         if facts.term is not None:  # None under a protocol without terms
             yield GaugeMetricFamily("raclette_term", "Number of the current term", facts.term)

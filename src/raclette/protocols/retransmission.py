@@ -75,6 +75,10 @@ class StatusResponder(ABC, Generic[StatusT]):
     def answers(self, status: StatusT, me: int) -> Sequence[Message]:
         """Return the messages that the status's sender lacks. `me` is this replica's number."""
 
+    def answers_to(self, sender: int, status: StatusT, me: int) -> Sequence[Message]:
+        """Return the answers for replica `sender`. A protocol overrides this if they depend on which replica asks."""
+        return self.answers(status, me)
+
     def on_status(self, peer: bytes, status: StatusT) -> None:
         """Answer another replica's status, subject to the rate limit. Nodes without a vote get and give no answer."""
         core = self.core
@@ -85,7 +89,7 @@ class StatusResponder(ABC, Generic[StatusT]):
         if core.now - self._answered_at.get(sender, -self.period) < self.period // 2:
             return
         self._answered_at[sender] = core.now
-        for message in self.answers(status, core.me):
+        for message in self.answers_to(sender, status, core.me):
             core.emit(Send(peer, message))
 
     def decided(

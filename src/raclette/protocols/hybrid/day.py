@@ -287,6 +287,7 @@ class DayRun:
         parameters = self._core.parameters
         # Each inner protocol has its own name for the leader timeout, which grows from `…_ms` up to `…_cap_ms`.
         timeout_name = self._core.inner_timeout
+        has_tenure = "tenure_ms" in self._core.inner.parameters.model_fields
         return self._core.inner.make(
             self._core.setup._replace(
                 parameters={
@@ -298,6 +299,7 @@ class DayRun:
                     f"{timeout_name}_ms": parameters.timeout_ms,
                     f"{timeout_name}_cap_ms": max(30_000, parameters.timeout_ms),
                     "clock_drift_s": parameters.future_limit_s,  # how far ahead of our clock a block may be dated
+                    **({"tenure_ms": parameters.tenure_ms} if has_tenure else {}),
                 },
                 chain=self._view,
                 records={key: value for key, value in self._records.items() if key != CERTIFIED},

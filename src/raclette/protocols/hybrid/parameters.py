@@ -150,6 +150,13 @@ class Parameters(ProtocolParameters):
     timeout_ms: int = Field(
         2_000, ge=10, le=600_000, description="Leader timeout of the BFT protocol, in milliseconds."
     )
+    tenure_ms: int = Field(
+        20_000,
+        ge=0,
+        le=86_400_000,
+        description="With inner pbft, how long a primary leads, in milliseconds, among at most 16 members; 0: until it "
+        "fails.",
+    )
     complain_ms: int = Field(
         20_000,
         ge=10,

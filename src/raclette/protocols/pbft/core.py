@@ -71,7 +71,7 @@ class Core(CommitteeCore):
         # that checkpoint's height, or higher once sync has taken us past the window without one (PBFT-30).
         self.low = self.start
         self.checkpoint: Certificate | None = None
-        # For the timers: whether the current event finalised a block, entered a view, or started a view change. The
+        # For the timers: whether the current event finalised a block, entered a view, or left one that failed. The
         # engine clears all three before each event; several can be set by one.
         self.progressed = False
         self.entered_view = False

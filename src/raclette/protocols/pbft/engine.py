@@ -14,6 +14,7 @@ This file routes events; the rules are in its parts:
 - `checkpoints` and `view_changing`: as in the paper.
 - `recovery`: restart from disk, retransmission and catching up.
 - `timers`: the view, batch and retransmission timers, and the adaptive view timeout.
+- `tenure`: when a primary that has not failed must hand over, and to which successor.
 
 They share their state in `core`, which also collects the effects that the node then carries out:
 
@@ -65,6 +66,7 @@ from raclette.protocols.pbft.ordering import Ordering
 from raclette.protocols.pbft.parameters import Parameters
 from raclette.protocols.pbft.promise_reader import READER
 from raclette.protocols.pbft.recovery import Recovery
+from raclette.protocols.pbft.tenure import Tenure
 from raclette.protocols.pbft.timers import Timers
 from raclette.protocols.pbft.view_change import ViewChanging
 
@@ -87,6 +89,7 @@ class PbftEngine(DecidingEngine):
         self.core = core = Core(setup, parameters)
         super().__init__(core.codec)
         self.timers = Timers(core)
+        self.tenure = Tenure(core, self.timers)
         self.checkpoints = Checkpoints(core)
         self.finality = Finality(core, self.checkpoints)
         self.ordering = Ordering(core, self.finality, self._check_follows)
@@ -99,15 +102,17 @@ class PbftEngine(DecidingEngine):
         self._has_pending = False
         # Whether the batch timer fired in the current event.
         self._batch_due = False
+        # How many views this replica has left since start-up because they failed.
+        self._views_failed = 0
         # Handlers take (peer, message). `IgnorePeer` adapts a method that takes only the message.
         # PREPARE and COMMIT, the two kinds of `Vote`, bypass this table (see `_on_message`).
         self._handlers: dict[type, Handler] = {
             PrePrepare: IgnorePeer(self._on_proposal),
             CheckpointVote: IgnorePeer(self._on_checkpoint),
-            ViewChange: IgnorePeer(self.view_changing.on_view_change),
+            ViewChange: IgnorePeer(self._on_view_change),
             NewView: IgnorePeer(self._on_new_view),
             Committed: self.finality.on_committed,
-            Status: self.recovery.on_status,
+            Status: self._on_status,
         }
 
     # --- event handling -------------------------------------------------------------------------------------------
@@ -139,6 +144,9 @@ class PbftEngine(DecidingEngine):
         if not core.active:
             self.view_changing.try_new_view()
         self.ordering.advance()  # accepts proposals, sends votes and finalises blocks, as far as the log allows
+        if core.progressed and self.tenure.is_over():
+            # PBFT-80: all replicas see a block become final at about the same time, so they leave together.
+            self._hand_over()
         leads = core.is_primary
         if leads:
             self.ordering.propose(self._batch_due)
@@ -147,6 +155,7 @@ class PbftEngine(DecidingEngine):
         # Downloaded blocks are exempt: no transaction may have been waiting when they were made.
         censored = core.progressed and type(event) is not BlockReceived and self._omits_transactions()
         self._set_timers(censored=censored, leads=leads)
+        self.tenure.update()
         return core.take_effects()
 
     def _on_message(self, peer: bytes, message: Message) -> None:
@@ -168,6 +177,10 @@ class PbftEngine(DecidingEngine):
             for vote in votes:
                 if isinstance(vote, Vote):
                     self.timers.on_vote(vote)
+        if self.tenure.is_limited:
+            for vote in votes:
+                if isinstance(vote, Vote):
+                    self.tenure.note_height(vote.sender, vote.height)
         # Fast path for the usual batch, whose votes share phase and height. It records all of them, or none.
         if self.ordering.on_phase(votes):
             return
@@ -194,11 +207,31 @@ class PbftEngine(DecidingEngine):
                 self.timers.on_vote(message.vote)  # a proposal is the primary's vote; a late one shows a slow network
             self.ordering.on_pre_prepare(message)
 
+    def _on_status(self, peer: bytes, status: Status) -> None:
+        if (sender := self.core.committee.numbers.get(peer)) is not None:
+            self.tenure.note_height(sender, status.final)
+        self.recovery.on_status(peer, status)
+
+    def _on_view_change(self, change: ViewChange) -> None:
+        core = self.core
+        # PBFT-81: replicas enter a view at different times, so a block may end the tenure at only some of them.
+        if change.view > core.view and self.tenure.is_nearly_over():
+            self._hand_over()
+        self.view_changing.on_view_change(change)
+        # PBFT-83: if this made us follow f+1 others, they have timed out, unless the primary has just delivered.
+        core.gave_up = core.gave_up and not self.tenure.has_recent_final()
+
+    def _hand_over(self) -> None:
+        """Leave a view whose tenure has ended. Nothing has failed, so the timeout stays (PBFT-83)."""
+        self.view_changing.start(self.tenure.next_view())
+        self.core.gave_up = False
+
     def _on_new_view(self, message: NewView) -> None:
         self.timers.on_new_view(message)
         self.view_changing.on_new_view(message)
 
     def _on_vote(self, message: Prepare | Commit) -> None:
+        self.tenure.note_height(message.sender, message.height)
         if message.view < self.core.view:
             self.timers.on_vote(message)  # a late vote shows a slow network; this must precede recording it
         if message.height > self.core.high:
@@ -283,6 +316,7 @@ class PbftEngine(DecidingEngine):
             self.timers.on_progress()
         if core.gave_up:
             self.timers.on_view_change()
+            self._views_failed += 1
         if core.me is None:
             view_needed = False
         elif core.active:
@@ -378,10 +412,12 @@ class PbftEngine(DecidingEngine):
         return VoteInfo(position, choice, author, (committee.quorum,), useless_from, height, deliver_at_once)
 
     def health_report(self) -> HealthReport:
-        """Return the inputs to the health checks. The view number serves as the count of abandoned leaders."""
+        """Return the inputs to the health checks. A routine change of primary abandons no leader (PBFT-83)."""
         core = self.core
+        # Without a tenure, every view before this one has failed, also before start-up.
+        failed = self._views_failed if self.tenure.is_limited else core.view
         # `stands_aside` says that this replica has left a view, and does not vote until the next one begins.
-        return core.committee.health_report(core.view)._replace(stands_aside=not core.active)
+        return core.committee.health_report(failed)._replace(stands_aside=not core.active)
 
     def status(self) -> dict[str, Any]:
         """Return view, leader, log and timers for status output."""

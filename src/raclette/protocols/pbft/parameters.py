@@ -21,6 +21,13 @@ class Parameters(CommitteeParameters):
     view_timeout_cap_ms: int = Field(
         30_000, ge=10, le=3_600_000, description="Upper limit of the doubled timeout, in milliseconds."
     )
+    # Not in `fresh`: it decides no block's validity, so stored chains get it too, and older releases reject the key.
+    tenure_ms: int = Field(
+        20_000,
+        ge=0,
+        le=86_400_000,
+        description="How long a primary leads, in milliseconds, among at most 16 validators; 0: until it fails.",
+    )
     # A checkpoint costs one small broadcast per replica, and truncates the log, which spans at most `window` heights.
     checkpoint_interval: int = Field(16, ge=1, le=4_096, description="Blocks between checkpoints.")
     window: int = Field(64, ge=2, le=65_535, description="Heights above the stable checkpoint that may be voted on.")

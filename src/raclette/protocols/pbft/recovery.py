@@ -21,7 +21,7 @@ from raclette.protocols.blocks import import_block
 from raclette.protocols.pbft.checkpoints import Checkpoints
 from raclette.protocols.pbft.core import Core
 from raclette.protocols.pbft.finality import Finality
-from raclette.protocols.pbft.messages import Committed, PbftMessage, PrePrepare, Status
+from raclette.protocols.pbft.messages import Committed, NewView, PbftMessage, PrePrepare, Status
 from raclette.protocols.pbft.records import Restored
 from raclette.protocols.retransmission import StatusBackoff, StatusResponder
 
@@ -31,6 +31,8 @@ RESENT_PIPELINES = 2
 RESENT_CHECKPOINTS = 4
 # Ticks between the statuses of a replica that is not stalled. It may have missed blocks without knowing.
 IDLE_TICKS = 8
+# How many replicas repeat a NEW-VIEW at a peer's first STATUS. Their number doubles with each further one.
+FIRST_REPEATERS = 3
 
 
 class Recovery(StatusResponder[Status]):
@@ -53,6 +55,8 @@ class Recovery(StatusResponder[Status]):
         # the first tick count as progress, and let a STATUS pass the rate limit even at time 0.
         self._final_at_tick = -1
         self._status_sent_at = -period
+        # (View, replica number) -> how many replicas repeat that view's NEW-VIEW at the replica's next STATUS.
+        self._repeaters: dict[tuple[int, int], int] = {}
 
     # --- asking ---------------------------------------------------------------------------------------------------
 
@@ -104,8 +108,25 @@ class Recovery(StatusResponder[Status]):
 
     # --- answering ------------------------------------------------------------------------------------------------
 
+    def answers_to(self, sender: int, status: Status, me: int) -> list[PbftMessage]:
+        """Return the answers, without the NEW-VIEW unless this replica is among those that repeat it (PBFT-84)."""
+        answers = self.answers(status, me)
+        if answers and isinstance(answers[0], NewView) and not self._is_repeater(sender, me):
+            return answers[1:]
+        return answers
+
+    def _is_repeater(self, sender: int, me: int) -> bool:
+        """Count a STATUS that lacks the NEW-VIEW; return whether `me` follows `sender` closely enough to repeat it."""
+        view, replicas = self.core.view, len(self.core.committee.ids)
+        repeaters = self._repeaters.get((view, sender), FIRST_REPEATERS)
+        if (me - sender) % replicas <= repeaters:
+            return True
+        self._repeaters = {key: number for key, number in self._repeaters.items() if key[0] == view}
+        self._repeaters[view, sender] = 2 * repeaters
+        return False
+
     def answers(self, status: Status, me: int) -> list[PbftMessage]:
-        """Return a bounded list of messages that the status's sender lacks (PBFT-53)."""
+        """Return a bounded list of messages that the status's sender lacks (PBFT-53); a NEW-VIEW comes first."""
         core = self.core
         answers: list[PbftMessage] = []
         # The peer is in an earlier view, or is still changing to the view in which we are active.

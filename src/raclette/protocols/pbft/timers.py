@@ -2,7 +2,7 @@
 
 They are derived from the state after each event, never set inside a rule, so that no code path can miss one.
 
-`Patience` computes the view timeout, and calls a view a *turn*. The timeout doubles with each view change, up to a cap,
+`Patience` computes the view timeout, and calls a view a *turn*. The timeout doubles with each failed view, up to a cap,
 and halves when blocks become final quickly. `on_lost` reports a view that failed although its primary was alive; such
 reports about f+1 primaries raise the cap. PBFT-n are rules of spec/pbft.md.
 """
@@ -46,7 +46,7 @@ class Timers:
 
     @property
     def view_timeout_ms(self) -> int:
-        """Current view timeout; doubles with each view change up to the cap (PBFT-55)."""
+        """Current view timeout; doubles with each failed view up to the cap (PBFT-55)."""
         return self.patience.ms
 
     @property
@@ -73,7 +73,7 @@ class Timers:
         return False
 
     def on_view_change(self) -> None:
-        """Double the timeout after leaving a view (PBFT-55)."""
+        """Double the timeout after leaving a view that failed (PBFT-55)."""
         self.patience.lengthen(self.core.view)
 
     def on_progress(self) -> None:

@@ -4,9 +4,9 @@ The *base* is the block that a view's first new proposal extends. During a view 
 `core.view` is already the view to enter. `core.me` is this replica's number, or None without a vote. Quorums and f+1
 are counted in *seats*, the replicas' voting weights. PBFT-n are rules of spec/pbft.md.
 
-A replica leaves its view (`start`) on a timeout, or to follow f+1 others. The engine then calls `try_new_view` after
-each event until a view is entered. Signatures are verified before a message gets here. `core.start` is unrelated to
-the method: it is the number of the block on which this committee began.
+A replica leaves its view (`start`) on a timeout, at the end of the primary's tenure, or to follow f+1 others. The
+engine then calls `try_new_view` after each event until a view is entered. Signatures are verified before a message gets
+here. `core.start` is unrelated to the method: it is the number of the block on which this committee began.
 """
 
 from raclette.protocols.pbft import records

@@ -314,6 +314,8 @@ class EnginesRun:
             defaults |= {"initial_difficulty": MINING_DIFFICULTY, "block_interval_s": MINING_INTERVAL_S}
         if "validators" in self._protocol.parameters.model_fields:
             defaults["validators"] = ["0x" + node_id.hex() for node_id in self._ids[: self._nodes - self._observers]]
+        if "tenure_ms" in self._protocol.parameters.model_fields:
+            defaults["tenure_ms"] = 0  # as in the paper, a primary leads until it fails
         return defaults
 
     def _hash_power(self) -> list[Rate]:

@@ -25,6 +25,7 @@ from raclette.node.host import Lane
 from raclette.node.sync import SyncLimits
 from raclette.node.sync_handler import STATUS_INTERVAL
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols import find_protocol
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.models import NetworkSpec, RegionTable, assign_regions
@@ -69,6 +70,8 @@ def config_of(schedule: HealthySchedule) -> SimConfig:
         share=(1,) * nodes,
         fixed=True,  # no random variation of the delays
     )
+    # The check counts every request for another leader as a failure, so a primary must lead until it fails.
+    has_tenure = "tenure_ms" in find_protocol(schedule.protocol).parameters.model_fields
     config = SimConfig(
         protocol=schedule.protocol,
         ledger=schedule.ledger,
@@ -76,7 +79,7 @@ def config_of(schedule: HealthySchedule) -> SimConfig:
         observers=schedule.observers,
         seed=schedule.seed,
         network=NetworkSpec("regions", table=table),
-        parameters=of_new_genesis(schedule.protocol, {}),
+        parameters=of_new_genesis(schedule.protocol, {"tenure_ms": 0} if has_tenure else {}),
         accounts=ACCOUNTS,
         workload=Workload(count=0),
         # Other checkers expect the usual timers and clients.

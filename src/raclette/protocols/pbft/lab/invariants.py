@@ -24,7 +24,7 @@ Sources: spec/pbft.md (PBFT-n), spec/terms.md (TERM-n), and Castro & Liskov 1999
 from collections.abc import Iterable
 
 from raclette.engine.effects import Broadcast, CancelTimer, Effect, SetTimer
-from raclette.engine.events import Event, Started, TimerFired
+from raclette.engine.events import Event, Received, Started, TimerFired
 from raclette.engine.message import Message
 from raclette.engine.nesting import UNMARKED
 from raclette.primitives import rlp
@@ -188,7 +188,7 @@ class Leaders(Checker):
 
 
 class Patience(quorum_rules.Patience):
-    """Invariant: the view timer backs off exponentially (PBFT-55, PBFT-56). The base class checks each delay set."""
+    """Invariant: the view timer backs off exponentially (PBFT-55, 56, 83). The base class checks each delay set."""
 
     timer = VIEW
     unit = "view_timeout"  # prefix of the parameters `view_timeout_ms` and `view_timeout_cap_ms`
@@ -198,13 +198,21 @@ class Patience(quorum_rules.Patience):
         self._highest_view_change: dict[int, int] = {}  # by place: the view of its highest VIEW-CHANGE
 
     def gives_up(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> bool:
-        """Return whether the replica abandoned a view in this event, which doubles its timeout."""
+        """Return whether the replica abandoned a failed view in this event, which doubles its timeout."""
         highest_view = previous_view = self._highest_view_change.get(replica.place, 0)
         for effect in effects:
             if isinstance(effect, Broadcast) and isinstance(effect.message, ViewChange):
                 highest_view = self._highest_view_change[replica.place] = max(highest_view, effect.message.view)
         # A retransmitted VIEW-CHANGE does not count, nor does one that is sent on starting.
-        return highest_view > previous_view and not isinstance(event, Started)
+        if highest_view == previous_view or isinstance(event, Started):
+            return False
+        if isinstance(event, TimerFired) and event.name == VIEW:
+            return True
+        # PBFT-83: a tenure doubles no timeout. It ends at a final block, or at another replica's VIEW-CHANGE. Only the
+        # replica's clocks tell the latter from following f+1 that have timed out, so there its own verdict counts.
+        if not replica.engine.tenure.is_limited:
+            return True
+        return isinstance(event, Received) and isinstance(event.message, ViewChange) and replica.engine.core.gave_up
 
 
 class MarksDue(Checker):
