@@ -45,6 +45,15 @@ def crash():
 
 
 @pytest.mark.slow
+def test_film_narrates_the_end_of_a_tenure_as_routine():
+    film, _ = film_of("pbft-crash", {"faults": [], "workload.count": 25, "workload.rate": 1, "stop.seconds": 30})
+    texts = [step.text for step in film.steps]
+    assert sum("leaders take turns" in text for text in texts) == 1
+    assert not any("times out" in text for text in texts)
+    assert not any("leader" in text for text in turns(film))
+
+
+@pytest.mark.slow
 def test_film_narrates_a_leader_crash_in_order(crash):
     film, _ = crash
     assert turns(film) == [

@@ -29,6 +29,7 @@ from raclette.explorer.film.texts import (
     BLOCK,
     COMMIT_VOTE,
     EVENT_TEXTS,
+    TENURE_ENDS,
     VOTE,
     Role,
     format_duration,
@@ -220,6 +221,7 @@ class Narrator:
         leader_change_senders: dict[tuple[Any, ...], set[int]] = defaultdict(set)  # by (role, term, view)
         proposers: dict[int, set[int]] = {}  # by block: only its latest proposer
         told_proposals: set[tuple[Any, ...]] = set()
+        is_routine: dict[tuple[Any, ...], bool] = {}  # by (term, view): whether a tenure, not a timeout, led to it
         last_sync_request: dict[int, int] = {}  # actor -> time
         starts = [term.start for term in self._scenes.terms]  # views restart in each term
         for message in self._scenes.said:
@@ -256,11 +258,24 @@ class Narrator:
                 if message.teller in senders:
                     continue
                 senders.add(message.teller)
+                if is_routine.setdefault((terms_begun, *message.turn[:1]), self._ends_tenure(message)):
+                    if len(senders) == 1:
+                        text = f"{who} {TENURE_ENDS}" if message.kind == "view-change" else text
+                        yield Step(message.sent, f"{text}.", Weight.STEP, message.teller)
+                    continue
                 trouble_count = bisect(troubles, message.sent)
                 weight = Weight.STEP if troubles_at_last.get(kind.role) == trouble_count else Weight.TURN
                 troubles_at_last[kind.role] = trouble_count
                 if len(senders) == 1 or self._node_count <= CHATTY_MAX:
                     yield Step(message.sent, f"{text}.", weight, message.teller)
+
+    def _ends_tenure(self, message: SentMessage) -> bool:
+        """Return whether this is a VIEW-CHANGE that its sender made on finalising a block, so without a timeout."""
+        if message.kind != "view-change":
+            return False
+        finals, unit = self._scenes.finals, self._scenes.unit
+        first, end = (bisect(finals, message.sent + gap, key=lambda final: final.time) for gap in (-unit, unit))
+        return any(final.actor == message.teller for final in finals[first:end])
 
     def _votes(self, message: SentMessage, text: str, voters: set[int]) -> Iterator[Step]:
         """Add the sender to `voters`, and narrate its vote unless it is a repetition."""

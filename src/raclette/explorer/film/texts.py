@@ -107,6 +107,8 @@ KINDS: Mapping[str, Kind] = {
     "get-block-transactions": Kind(SYNC),
     "block-transactions": Kind(SYNC),
 }
+# What a "view-change" tells instead if no timeout has caused it.
+TENURE_ENDS = "asks for the next leader, since leaders take turns and this one's time is up"
 
 
 def kind_of(name: str) -> Kind:
