@@ -24,8 +24,8 @@ from raclette.node.host import Connected, Drop, Misbehaved, Noted
 from raclette.node.peers import answer_rate_limit
 from raclette.node.peers.answer_rate_limit import QUESTION_BYTES, TRANSACTION_BYTES
 from raclette.node.peers.rations import BUDGET_DIVISOR
-from raclette.node.peers.scores import SUSPICIONS, ScoreLimits
-from raclette.node.sync import GetHeaders
+from raclette.node.peers.scores import PENALTIES, ScoreLimits
+from raclette.node.sync import Bodies, GetHeaders
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.signing import Ed25519Verifier
 from raclette.primitives.units import MILLISECOND
@@ -73,33 +73,70 @@ def small_budget(monkeypatch):
     monkeypatch.setattr(answer_rate_limit, "SERVED_BYTES_BURST", 10 * QUESTION_BYTES)
 
 
-@pytest.mark.parametrize("reason", sorted(SUSPICIONS))
-def test_suspicions_ration_a_validator_and_ban_an_observer(reason):
+@pytest.mark.parametrize("reason", ["block-too-large", *(reason for reason, points in PENALTIES.items() if points)])
+def test_faults_without_evidence_ration_a_validator_and_ban_an_observer(reason):
     cluster = Cluster(observers=1).start()
     penalties = cluster.node(0).penalties
     for peer in (1, 2, 3, 4):
         blame(cluster, peer, reason)
-    assert [drop.peer for drop in cluster.seen(Drop)] == [key(cluster, 4)]
+    assert {drop.peer for drop in cluster.seen(Drop)} == {key(cluster, 4)}
     assert [key(cluster, peer) in penalties.rations for peer in (1, 2, 3, 4)] == [True, True, True, False]
     assert sum(note.what == "validator-rationed" for note in cluster.seen(Noted)) == 3
     assert penalties.counts() == {reason: 400}
 
 
-def test_suspicions_bring_a_validator_no_closer_to_a_ban_and_other_faults_still_ban():
+def test_two_conflicting_signatures_ban_a_validator():
     cluster = Cluster().start()
-    blame(cluster, 1, "flood", times=9)
-    blame(cluster, 1, "wrong-body", times=1)
-    assert not cluster.seen(Drop)
-    blame(cluster, 1, "wrong-body", times=1)
-    assert [drop.peer for drop in cluster.seen(Drop)] == [key(cluster, 1)]
+    liar = cluster.node(LIAR)
+    for block_hash in (bytes(32), bytes([1]) * 32):
+        assert not cluster.seen(Drop)
+        vote = liar.engine.inner.core.own_commit(0, 1, block_hash, liar.engine.inner.core.me)
+        cluster.inject(0, LIAR, liar.blocks.frame(vote, public=False))
+    assert [drop.peer for drop in cluster.seen(Drop)] == [key(cluster, LIAR)]
 
 
-def test_ration_ends_although_suspicions_went_on():
+@pytest.mark.parametrize("reason", ["flood", "wrong-body"])
+def test_each_ration_ends_in_time_although_the_faults_went_on(reason):
     cluster = Cluster().start()
-    blame(cluster, 1, "flood", times=1_000)
-    cluster.sleep(ScoreLimits().ban_first)
-    blame(cluster, 1, "flood", times=1)
-    assert key(cluster, 1) not in cluster.node(0).penalties.rations
+    for _ in range(3):
+        blame(cluster, 1, reason)
+        assert cluster.node(0).penalties.rations.reasons == {key(cluster, 1): reason}
+        cluster.sleep(ScoreLimits().ban_first)
+        blame(cluster, 1, reason, times=1)
+        assert key(cluster, 1) not in cluster.node(0).penalties.rations
+
+
+def fail_at_gate(cluster, frame):
+    """Report to node 0 that the liar's frame has failed at the gate, as a host does."""
+    event = Misbehaved(cluster.now, key(cluster, LIAR), "bad-transaction", frame[:1], len(frame))
+    cluster._do(0, cluster.node(0).handle(event))
+
+
+@pytest.mark.parametrize("asker", ["reassembly", "sync"])
+def test_answer_that_fails_at_the_gate_uses_up_its_request(asker):
+    cluster = Cluster().start().run(100)
+    cluster.keep = lambda sender, receiver, sent: False
+    node, liar = cluster.node(0), cluster.node(LIAR)
+    if asker == "sync":
+        answer = wire.encode_bodies(Bodies(1, ((bytes(32), (b"junk",)),)))
+        status = liar.sync.own_status()._replace(head_hash=bytes(32), height=100, weight=100, finalized=100)
+        cluster.inject(0, LIAR, wire.encode_status(status))
+    else:
+        answer = wire.encode_block_transactions(bytes(32), [(0, b"junk")])
+        cluster.inject(0, LIAR, far_proposal(cluster, LIAR, Block(liar.chain.head, (b"junk",)), salt=0)[1])
+    cluster.run_until(lambda: not node.refuses(liar.node_id, answer))
+    fail_at_gate(cluster, answer)
+    assert node.refuses(liar.node_id, answer) == "unasked-answer"
+
+
+@pytest.mark.usefixtures("small_budget")
+def test_transactions_that_fail_at_the_gate_use_up_a_ration():
+    cluster = Cluster().start()
+    blame(cluster, LIAR, "flood")
+    frame = wire.encode_transactions([*payments(cluster, 20), b"junk"])
+    assert not cluster.node(0).refuses(key(cluster, LIAR), frame)
+    fail_at_gate(cluster, frame)
+    assert cluster.node(0).refuses(key(cluster, LIAR), frame) == "over-ration"
 
 
 @pytest.mark.usefixtures("small_budget")

@@ -192,8 +192,8 @@ def test_a_forged_vote_is_stopped_at_the_gate() -> None:
 def test_a_peer_that_keeps_breaking_rules_is_banned_and_the_others_do_not_mind() -> None:
     from raclette.node.host import Misbehaved
 
-    cluster = Cluster().start()
-    node, liar = cluster.node(0), cluster.signers[3].public_key
+    cluster = Cluster(observers=1).start()
+    node, liar = cluster.node(0), cluster.signers[4].public_key
     effects = tuple(e for _ in range(5) for e in node.handle(Misbehaved(cluster.now, liar, "bad-signature")))
     drops = [effect for effect in effects if isinstance(effect, Drop)]
     assert drops

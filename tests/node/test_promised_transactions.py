@@ -13,7 +13,7 @@ from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.chain.transaction import sign_transfer
 from raclette.engine.contract import Draft
 from raclette.ledgers.bank.samples import sample_transfers
-from raclette.node.host import Connected, Drop, Fired, Noted
+from raclette.node.host import Connected, Fired, Noted
 from raclette.node.pool.promised_transactions import TIME_BYTES
 from raclette.node.pool.transactions import SWEEP_INTERVAL
 from raclette.node.wire import encode_transactions
@@ -73,18 +73,6 @@ def test_accepted_transaction_survives_a_long_suspend(hours: int) -> None:
     assert keccak256(raw) in cluster.node(0).mempool
     cluster.start(2, 3)
     cluster.run_until(lambda: cluster.node(3).view.locate(keccak256(later)) is not None, ms=60_000)
-
-
-def test_node_bans_at_most_f_validators_without_proof() -> None:
-    cluster = Cluster(accounts=1).start()
-    node, others = cluster.node(0), [signer.public_key for signer in cluster.signers[1:]]
-    for peer in others * 20:
-        node.penalties.fault(peer, "wrong-body")
-    dropped = [effect.peer for effect in node.out.take() if isinstance(effect, Drop)]
-    assert dropped == others[:1]
-    # Proven misbehaviour leads to a ban, however few validators remain.
-    node.penalties.fault(others[1], "bad-signature")
-    assert [effect.peer for effect in node.out.take() if isinstance(effect, Drop)] == [others[1]]
 
 
 def test_expired_promise_is_dropped_and_reported(monkeypatch: pytest.MonkeyPatch) -> None:

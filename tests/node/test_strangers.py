@@ -60,8 +60,8 @@ def miner(store: MemoryStore, *, fork_choice: str = "heaviest", limits: ChainLim
 
 
 def test_a_ban_outlives_a_restart() -> None:
-    cluster = Cluster().start()
-    node, liar = cluster.node(0), cluster.signers[3].public_key
+    cluster = Cluster(observers=1).start()
+    node, liar = cluster.node(0), cluster.signers[4].public_key
     node.handle(host.Misbehaved(cluster.now, liar, "bad-signature"))
     cluster.stores[0].sync()
     cluster.crash(0)

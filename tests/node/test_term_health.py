@@ -176,10 +176,10 @@ def test_lost_record_advises_a_reset_if_the_chain_needs_one(changes, names_reset
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("rules", "bans"), [(1, True), (2, False)])
-def test_node_that_stopped_at_unknown_rules_bans_no_peer_for_unreadable_frames(rules, bans):
+@pytest.mark.parametrize(("rules", "blames"), [(1, True), (2, False)])
+def test_node_that_stopped_at_unknown_rules_blames_no_peer_for_unreadable_frames(rules, blames):
     cluster = TermCluster("pbft", 5, 5).start().run(100)
     cluster.change(range(4), rules=rules)
     for _ in range(10):
         cluster.node(0).handle(Misbehaved(cluster.now, cluster.node(1).node_id, "bad-transaction"))
-    assert bool(cluster.node(0).penalties.banned_for(cluster.node(1).node_id)) == bans
+    assert (cluster.node(1).node_id in cluster.node(0).penalties.rations) == blames

@@ -102,6 +102,12 @@ class ForkWatch:
         """Return whether the peer has an unanswered request."""
         return peer in self._watched and self._watched[peer].owed > 0
 
+    def settle(self, peer: bytes) -> bool:
+        """Deduct an undecodable answer from those that the peer owes; return False if it owed none."""
+        if was_owed := self.is_owed(peer):
+            self._watched[peer].owed -= 1
+        return was_owed
+
     def gone(self, peer: bytes) -> None:
         """End the comparison with a disconnected peer, and keep its finding."""
         self._watched.pop(peer, None)

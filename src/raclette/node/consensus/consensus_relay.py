@@ -328,6 +328,10 @@ class ConsensusRelay:
         """Return whether the peer has an unanswered request for transactions."""
         return peer in self._owed
 
+    def settle(self, peer: bytes) -> None:
+        """Deduct an answer that has failed at the gate. Its block is unknown, so that block's request times out."""
+        self._set_answers_owed(peer, max(0, self._owed.get(peer, 0) - 1))
+
     def _set_answers_owed(self, peer: bytes, answers: int) -> None:
         """Set the number of answers that the peer may still send."""
         self._owed.pop(peer, None)  # reinserting moves the peer to the end, so it is evicted last

@@ -27,6 +27,8 @@ LOOKUP_BYTES = 1 * KIBIBYTE
 # A rationed validator's charge for each transaction, besides its bytes. It allows about 500 a second, whose senders
 # take 4 % of a core to recover.
 TRANSACTION_BYTES = 2 * KIBIBYTE
+# A rationed validator's frame that fails at the gate is charged as if it were full of payments of this size.
+PAYMENT_BYTES = 100
 # Postponed requests are checked at most once per TICK, and at most ANSWERS_PER_TICK are answered then, over all peers.
 # This bounds their CPU time, which the host cannot charge to a peer because a timer starts the work.
 TICK, ANSWERS_PER_TICK = 10 * MILLISECOND, 4

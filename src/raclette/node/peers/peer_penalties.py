@@ -5,11 +5,12 @@ A peer's *score* is minus its points, and at the limit it is *banned*: disconnec
 An *accusation* is a fault that the consensus engine reports, perhaps with *evidence*. The fault is *proven* only if
 that evidence holds two conflicting statements that the peer has signed.
 
-A fault that an honest peer can cause (SUSPICIONS) never counts towards a validator's ban, but towards its ration
-(`rations`). Nor does it cost a node its last link. For other faults, a node bans no more validators than the protocol
-tolerates. No rule protects a peer whose fault is proven, or is worth a ban by itself, like a bad signature. If the
-chain has moved to rules that need a later release, the node cannot tell the new messages from faults, so it counts only
-proven faults.
+Only a proven fault bans a validator; any other counts towards its ration (`rations`). A ban would bound no cost that a
+careful liar causes, and a liar may be able to make an honest validator look faulty. The host bounds the CPU time of a
+validator that goes on sending faulty frames (`live.time_shares`).
+
+A fault that an honest peer can cause (SUSPICIONS) does not cost a node its last link. If the chain has moved to rules
+that need a later release, the node cannot tell the new messages from faults, so it counts only proven faults.
 """
 
 from collections import Counter
@@ -83,13 +84,12 @@ class PeerPenalties:
         """Count a fault; disconnect the peer if its score reaches the limit or the fault is `proven` by evidence."""
         if not proven and not self.knows_rules():
             return
-        if not proven and self._is_suspicion_of_validator(peer, reason):
-            self._suspect(peer, reason, detail)
-            return
         # Some reasons, such as a timeout, cost no points and are only counted.
         has_cost = proven or points_for(reason) > 0
-        # Lesser faults leave a `needed` peer at least one point short of a ban.
-        needed = has_cost and self._is_needed(peer, reason)
+        if has_cost and not proven and self._is_validator(peer):
+            self._suspect(peer, reason, detail)
+            return
+        needed = reason in SUSPICIONS and self._links.all() == (peer,)
         verdict = self._scores.penalise(self._out.now, peer, reason, needed=needed, proven=proven)
         if has_cost:
             self._out.note("fault", peer=peer.hex(), reason=reason, detail=detail, score=verdict.score)
@@ -99,8 +99,8 @@ class PeerPenalties:
         if verdict.ban and peer in self._links:
             self._out.drop(peer, reason, verdict.ban)
 
-    def _is_suspicion_of_validator(self, peer: bytes, reason: str) -> bool:
-        return reason in SUSPICIONS and (peer in self._validators() or peer in self._newcomers())
+    def _is_validator(self, peer: bytes) -> bool:
+        return peer in self._validators() or peer in self._newcomers()
 
     def _suspect(self, peer: bytes, reason: str, detail: str) -> None:
         """Count a suspicion against a validator. None is logged during a ration, so a flood fills no log."""
@@ -112,7 +112,7 @@ class PeerPenalties:
 
     def take_back(self, peer: bytes, reason: str, count: int) -> None:
         """Refund the points of `count` faults of this reason, for which the peer was wrongly blamed. A ban stays."""
-        accounts = self.rations if self._is_suspicion_of_validator(peer, reason) else self._scores
+        accounts = self.rations if self._is_validator(peer) else self._scores
         accounts.take_back(peer, count * points_for(reason))
         self._store_scores()
 
@@ -126,17 +126,6 @@ class PeerPenalties:
         batch = self._scores.take_batch()
         if len(batch):
             self._store.write(batch)
-
-    def _is_needed(self, peer: bytes, reason: str) -> bool:
-        """Return whether banning the peer would leave this node isolated or without a quorum."""
-        if reason in SUSPICIONS and self._links.all() == (peer,):
-            return True
-        validators = self._validators()
-        if peer not in validators:
-            return False
-        banned = sum(1 for other in validators if other != peer and self.banned_for(other))
-        # n validators tolerate (n - 1) // 3 faults, and each banned validator uses up one of them.
-        return banned >= (len(validators) - 1) // 3
 
     def accused(self, peer: bytes, reason: str, evidence: bytes, *, proven: bool) -> None:
         """Penalise a peer that the engine accuses, and store the evidence once. For `proven` see `convicts`."""

@@ -1,15 +1,15 @@
-"""Rationing of validators: what a node does instead of banning one on suspicion.
+"""Rationing of validators: what a node does instead of banning one without evidence.
 
-An honest validator can be made to look suspicious, for example by a Byzantine one that gives it reasons to send
-requests. A ban would then remove a vote that the quorum needs. So a validator's suspicions (`scores.SUSPICIONS`) are
-counted apart from its other faults, by the same arithmetic. Where another peer would be banned, the validator is
-*rationed* for as long: its requests, announcements and transactions cost it a multiple of the usual charge in
-`answer_rate_limit`, and its consensus messages are read as before. A restart ends all rations. Times are in ns.
+An honest validator can be made to look faulty, for example by a Byzantine one that gives it reasons to send requests.
+A ban would then remove a vote that the quorum needs. So a validator's unproven faults, its *suspicions*, are counted
+apart, by the arithmetic of `scores`. Where another peer would be banned, the validator is *rationed* for five minutes:
+its requests, announcements and transactions cost it a multiple of the usual charge in `answer_rate_limit`, and its
+consensus messages are read as before. A restart ends all rations. Times are in ns.
 """
 
 from collections import Counter
 
-from raclette.node.peers.scores import Scores
+from raclette.node.peers.scores import ScoreLimits, Scores
 
 # All rationed validators together get this fraction of one other peer's budget, in equal parts. So a holder of many
 # validator ids gains nothing from them, and cannot take an honest validator's part.
@@ -20,8 +20,9 @@ class Rations:
     """The suspicions against validators, and the rations that they have started."""
 
     def __init__(self) -> None:
-        self._scores = Scores(reader=None)
+        self._scores = Scores(reader=None, limits=ScoreLimits(ban_max=ScoreLimits().ban_first))  # no ration doubles
         self._ends: dict[bytes, int] = {}  # validator -> the end of its ration, until `expire` removes it
+        self.reasons: dict[bytes, str] = {}  # rationed validator -> the fault that has started its ration
         self.counts: Counter[str] = Counter()  # suspicions by reason
 
     def __contains__(self, peer: bytes) -> bool:
@@ -39,7 +40,7 @@ class Rations:
         length = self._scores.penalise(now, peer, reason).ban
         self._scores.take_batch()  # nothing is stored
         if length:
-            self._ends[peer] = now + length
+            self._ends[peer], self.reasons[peer] = now + length, reason
         return length
 
     def score(self, now: int, peer: bytes) -> int:
@@ -54,7 +55,8 @@ class Rations:
         """End the rations whose time is over."""
         # All have one length, so the first ends first.
         while self._ends and next(iter(self._ends.values())) <= now:
-            del self._ends[next(iter(self._ends))]
+            peer = next(iter(self._ends))
+            del self._ends[peer], self.reasons[peer]
 
     def cost_factor(self, peer: bytes) -> int:
         """Return the factor on the peer's charges: 1 unless it is rationed."""

@@ -72,10 +72,10 @@ PENALTIES: Mapping[str, int] = MappingProxyType(
     }
 )
 DEFAULT_POINTS = 25
-# A fault of this many points counts as proof, and bans even a `needed` peer. Keep it at least `-ScoreLimits.ban_at`.
+# The points of a fault that evidence proves. Keep it at least `-ScoreLimits.ban_at`.
 PROOF_POINTS = 100
 # The "suspicious" group of PENALTIES; keep the two in step. If such a fault starts a ban, that lasts only `ban_first`
-# and does not lengthen later ones. A validator is rationed instead (`rations`).
+# and does not lengthen later ones.
 SUSPICIONS = frozenset({"flood", "unasked-answer", "worthless-transactions"})
 
 KEY_PREFIX = b"conduct/"  # followed by the peer's id; the value is a `_Record`
@@ -189,8 +189,8 @@ class Scores:
         """Count a fault; one that is `proven` by evidence bans the peer.
 
         Faults during a ban add points but do not prolong it, even if proven. A `needed` peer, without which the node
-        would be isolated or lack a quorum, is banned only for a single fault of `PROOF_POINTS`. Lesser faults bring its
-        score no lower than one point above `ban_at`.
+        would be isolated, is banned only for a single fault of `PROOF_POINTS`. Lesser faults bring its score no lower
+        than one point above `ban_at`.
         """
         self._counts[reason] = self._counts.get(reason, 0) + 1
         cost = max(points_for(reason), PROOF_POINTS if proven else 0)

@@ -168,6 +168,11 @@ class Sync:
         sync_peer = self._peers.get(peer)
         return sync_peer is not None and sync_peer.owed > 0
 
+    def settle(self, peer: bytes) -> bool:
+        """Deduct an undecodable answer from those that the peer owes; return False if it owed none."""
+        sync_peer = self._peers.get(peer)
+        return sync_peer is not None and sync_peer.count_answer()
+
     def awaits(self, block_hash: bytes) -> bool:
         """Return whether a child of this block is being fetched, so that the block must be kept."""
         return self._queue.has_child(block_hash) or self._downloads.continues_from(block_hash)

@@ -9,6 +9,7 @@ of which convicts its author if all are valid. Each *term*, the period of one va
 
 from raclette.node.host import Parcel
 from raclette.node.node import Node
+from raclette.node.peers.scores import SUSPICIONS
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.units import SECOND
 from raclette.protocols.terms.history import label_of, unlabelled
@@ -76,7 +77,7 @@ class NoFalseAccusationAttended(NoFalseAccusation):
 
 
 class NoHonestBan(Base):
-    """Check, once a second, that no honest node bans another."""
+    """Check, once a second, that no honest node bans another, or rations it for data that was certainly wrong."""
 
     name = "no-honest-ban"
 
@@ -97,7 +98,11 @@ class NoHonestBan(Base):
             penalties = host.node.penalties
             for other in honest:
                 ban_ns = penalties.banned_for(other.node_id)
-                if ban_ns and (host.index, other.index) not in self._reported:
+                ration_reason = penalties.rations.reasons.get(other.node_id)
+                is_shut_out = ban_ns or (ration_reason is not None and ration_reason not in SUSPICIONS)
+                if is_shut_out and (host.index, other.index) not in self._reported:
                     self._reported.add((host.index, other.index))
                     reasons = ", ".join(f"{reason} {count}" for reason, count in penalties.counts().items())
-                    self.report(world, other.index, f"banned by n{host.index:02d} for {ban_ns // SECOND} s ({reasons})")
+                    by = f"by n{host.index:02d}"
+                    penalty = f"banned {by} for {ban_ns // SECOND} s" if ban_ns else f"rationed {by}"
+                    self.report(world, other.index, f"{penalty} ({reasons})")

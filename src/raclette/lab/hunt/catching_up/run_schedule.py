@@ -149,9 +149,9 @@ class ReturnRunner:
         return None
 
     def _is_penalised(self, other: int, judge: int = LATE_NODE) -> bool:
-        """Return whether the node `judge` has penalised or banned the node `other`."""
+        """Return whether the node `judge` has penalised, rationed or banned the node `other`."""
         penalties, peer = self.network.node(judge).penalties, self.network.node(other).node_id
-        return penalties.score(peer) < 0 or penalties.banned_for(peer) > 0
+        return penalties.score(peer) < 0 or peer in penalties.rations or penalties.banned_for(peer) > 0
 
     def _find_unjust_penalty(self) -> tuple[str, str] | None:
         """Find a penalty against a node that was honest or merely slow, including the late node."""

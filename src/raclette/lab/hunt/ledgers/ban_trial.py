@@ -2,7 +2,7 @@
 
 A *trial* is a seeded random test of one component; `trials.py` calls its `step` repeatedly. It asserts through
 `require(condition, checker name, failure message)`. Here peers lose points for faults until they are banned. A *needed*
-peer, without which the node would be isolated or lack a quorum, may be banned only for a proven fault.
+peer, without which the node would be isolated, may be banned only for a proven fault.
 """
 
 from raclette.lab.hunt.catching_up.meetings.answers import NON_DELIVERY_REASONS
