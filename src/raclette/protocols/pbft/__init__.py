@@ -31,7 +31,6 @@ DECLARATION = Declaration(
     explore={
         "view_timeout_ms": 400,
         "view_timeout_cap_ms": 1_600,
-        "tenure_ms": 0,
         "checkpoint_interval": 1,
         "window": 2,
         "pipeline": 1,

@@ -111,9 +111,9 @@ class Recovery(StatusResponder[Status]):
     def answers_to(self, sender: int, status: Status, me: int) -> list[PbftMessage]:
         """Return the answers, without the NEW-VIEW unless this replica is among those that repeat it (PBFT-84)."""
         answers = self.answers(status, me)
-        if answers and isinstance(answers[0], NewView) and not self._is_repeater(sender, me):
-            return answers[1:]
-        return answers
+        # Without a tenure, views change only after failures, and every replica repeats it, as in the thesis.
+        is_rationed = self.core.parameters.tenure_ms and answers and isinstance(answers[0], NewView)
+        return answers[1:] if is_rationed and not self._is_repeater(sender, me) else answers
 
     def _is_repeater(self, sender: int, me: int) -> bool:
         """Count a STATUS that lacks the NEW-VIEW; return whether `me` follows `sender` closely enough to repeat it."""

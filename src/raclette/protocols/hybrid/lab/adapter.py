@@ -77,6 +77,7 @@ _INNER_KINDS = tuple(dict.fromkeys(kind for adapter in _INNER_ADAPTERS.values() 
 # Unusual values of parameters with which a small world still makes progress.
 ODD_VALUES: Mapping[str, Sequence[Any]] = {
     "timeout_ms": (130, 333),
+    "tenure_ms": (1, 1_500),  # with 1, a tenure lasts four timeouts
     "half_life_s": (61, 301),
     "future_limit_s": (2, 3, 15),
     "reward": (0, 1, 7),
@@ -217,7 +218,7 @@ class Hybrid(Adapter):
             values |= new_depths()  # `stable_depth` and `patience` as in a new genesis file
         self._archived_depth = values.pop("archived_depth", 0)
         self._shares = drawn.get("shares", [1] * len(ids))
-        values = {"half_life_s": 300, "ancestor_proofs": True, **values}
+        values = {"half_life_s": 300, "ancestor_proofs": True, "tenure_ms": 0, **values}
         values |= {"initial_difficulty": INITIAL_DIFFICULTY, "block_interval_s": INTERVAL_S}
         return {**values, "validators": ["0x" + node_id.hex() for node_id in ids]}
 

@@ -37,6 +37,7 @@ ODD_VALUES: Mapping[str, Sequence[Any]] = {
     **COMMITTEE_VALUES,
     "view_timeout_ms": (130, 333, 1_001),
     "view_timeout_cap_ms": (2_000, 3_333),
+    "tenure_ms": (1, 1_500),  # with 1, a tenure lasts four timeouts
     "checkpoint_interval": (1, 2, 3, 5, 7),
     "window": (2, 3, 5, 6, 7, 11, 15),
     "pipeline": (1, 2, 5, 7),
@@ -92,6 +93,10 @@ class Pbft(LeaderTurns):
                 "batch_delay_ms": random.choice((0, 5, 50)),
             }
         return parameters
+
+    def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
+        """Return the parameters of bare engines, which have no tenure unless one is drawn."""
+        return super().parameters({"tenure_ms": 0, **drawn}, ids)
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
         """Return a leader's initial timeout under the drawn parameters."""
