@@ -27,6 +27,7 @@ from raclette.ledgers import traits_of
 from raclette.ledgers.traits import ELECTIONS
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, MICROSECOND, MILLISECOND, MINUTE, SECOND
+from raclette.protocols import find_protocol
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash, CutLink, Fault, Partition, SkewClock, quiet_from
 from raclette.sim.harness.adapter import find_adapter
@@ -190,6 +191,8 @@ def _with_missing_transactions(config: SimConfig, random: Random) -> SimConfig:
 def _with_censor(config: SimConfig, random: Random) -> SimConfig:
     """Let the first of four validators propose only empty blocks, on a chain that makes them when it is idle."""
     parameters = {**config.parameters, "idle_interval_ms": _IDLE_MS}
+    if "tenure_ms" in find_protocol(config.protocol).parameters.model_fields:
+        parameters["tenure_ms"] = 0  # a tenure would hide that the view timer fails to replace this leader
     config = replace(config, nodes=4, network="lan", parameters=parameters, liars={0: LiarSpec.of(censor.NAME)})
     return replace(config, workload=Workload(count=1, start=random.below(SECOND)), duration=SECOND)
 
