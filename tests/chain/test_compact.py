@@ -97,8 +97,42 @@ def test_size_and_shape_are_bounded() -> None:
         Reassembly(header, bytes(SHORT_ID_BYTES * (BLOCK_TRANSACTIONS_MAX + 1)), lambda _: None)
     large = [transaction(number, BLOCK_BYTES_MAX // 2) for number in range(3)]
     assembly = Reassembly(header, encode_short_ids(item.hash for item in large), lambda _: None)
+    body = dict(enumerate(item.raw for item in large))
+    assembly.fill(body)  # until now, a collision in the mempool could have been the cause
     with pytest.raises(InvalidBlock, match="block-too-large"):
-        assembly.fill(dict(enumerate(item.raw for item in large)))
+        assembly.fill(body)
+
+
+def test_body_from_the_pool_is_no_larger_than_one_that_a_peer_could_send() -> None:
+    large = transaction(0, BLOCK_BYTES_MAX // 17)
+    assert compact([large] * 16, [large]).block() == block_of([large] * 16)
+    assert compact([large] * 17, [large]).block() is None
+
+
+def test_larger_collisions_in_the_pool_do_not_make_a_true_answer_a_fault() -> None:
+    items = [transaction(0), transaction(1, BLOCK_BYTES_MAX - 1_000)]
+    assembly = compact(items, [replace(items[0], raw=bytes(2_000))])
+    for _ in range(2):
+        assembly.fill({index: items[index].raw for index in assembly.missing()})
+    assert assembly.block() == block_of(items)
+
+
+def test_repeated_transaction_travels_once() -> None:
+    items = [ITEMS[0], ITEMS[1], ITEMS[0]]
+    assembly = compact(items, [])
+    assert assembly.missing() == (1, 2)
+    assembly.fill({1: ITEMS[1].raw, 2: ITEMS[0].raw})
+    assert assembly.block() == block_of(items)
+
+
+def test_two_transactions_of_a_block_with_one_short_id_are_fetched_at_last(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raclette.chain.compact.SHORT_ID_BYTES", 1)
+    items = [ITEMS[0], next(item for item in map(transaction, range(1, 9_999)) if item.hash[0] == ITEMS[0].hash[0])]
+    assembly, requests = compact(items, []), []
+    while assembly.block() is None:
+        requests.append(assembly.missing())
+        assembly.fill({index: items[index].raw for index in requests[-1]})
+    assert requests == [(1,), (1,), (0, 1)]
 
 
 @pytest.mark.slow

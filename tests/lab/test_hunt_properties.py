@@ -16,7 +16,7 @@ from raclette.lab.hunt.ledgers.trials import Trial, draw_election, run_trial
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.mutants.planting import Swap, do_nothing, swapped
 from raclette.node.consensus import idle
-from raclette.node.consensus.consensus_relay import ConsensusRelay
+from raclette.node.consensus.body_fetcher import BodyFetcher
 from raclette.node.peers.scores import Scores
 from raclette.node.pool.transactions import TransactionHandler
 from raclette.protocols.pbft.engine import PbftEngine
@@ -99,7 +99,7 @@ def forget_later_terms(instance, records, own=Instance._own):
     return {} if instance.term.number else own(instance, records)
 
 
-def owe_one_answer(relay, peer, answers, owe=ConsensusRelay._set_answers_owed):
+def owe_one_answer(relay, peer, answers, owe=BodyFetcher._set_answers_owed):
     owe(relay, peer, min(answers, 1))
 
 
@@ -107,7 +107,7 @@ def owe_one_answer(relay, peer, answers, owe=ConsensusRelay._set_answers_owed):
 @pytest.mark.parametrize(
     ("bug", "tactic", "checker"),
     [
-        (Swap(ConsensusRelay, "_set_answers_owed", owe_one_answer), "routines", "honest-blamed"),
+        (Swap(BodyFetcher, "_set_answers_owed", owe_one_answer), "routines", "honest-blamed"),
         (Swap(idle, "deadline_after", do_nothing), "routines", "liveness"),
         (Swap(PbftEngine, "_omits_transactions", do_nothing), "routines", "liveness"),
         (Swap(TransactionHandler, "_hand_on", drop_replacements), "ledger", "ledger-pool"),

@@ -37,9 +37,10 @@ class Proposal:
     kind: ClassVar[str] = "proposal"
     header: Header
     block: Block | None = None
+    sender: bytes = b"unlinked author"
 
     def claims(self) -> tuple[Claim, ...]:
-        return ()
+        return (Claim(self.sender, b"", b""),)
 
     def with_block(self, block: Block) -> "Proposal":
         return Proposal(self.header, block)
@@ -101,7 +102,7 @@ def test_a_silent_sender_is_passed_over_for_another_that_knows_the_block() -> No
     assemblies.timed_out(block.hash)
     ask = assemblies.timed_out(block.hash)
     assert isinstance(ask, Ask)
-    assert (ask.peer, ask.request.indexes) == (BOB, (0, 1)), "now the whole body"
+    assert (ask.peer, ask.request.indexes) == (BOB, (1,))
     step = assemblies.answered(BOB, block.hash, items((0, 1), (1, 2)))
     assert isinstance(step, Ready)
     assert [waiting.peer for waiting in step.waiting] == [ALICE, BOB]
@@ -293,6 +294,49 @@ def test_answer_over_a_busy_link_is_awaited_for_a_bounded_time(holders: list[byt
         begin(assemblies, block, [], peer)
     assert waits_before_a_request(assemblies, block, {ALICE}) == 0
     assert waits_before_a_request(assemblies, block, {ALICE}) == waits
+
+
+def test_busy_forwarder_delays_a_validators_offer_by_one_timeout() -> None:
+    assemblies, block = Assemblies(lambda peer: True), block_of(1, 2)
+    for peer in (ALICE, BOB):
+        begin(assemblies, block, [], peer)
+    assert [assemblies.timed_out(block.hash, {ALICE}, {ALICE}).peer for _ in range(2)] == [ALICE, BOB]
+
+
+@pytest.mark.parametrize("is_late", [False, True])
+def test_author_is_asked_without_waiting_for_a_forwarder(is_late: bool) -> None:
+    assemblies, block = Assemblies(lambda peer: True), block_of(1)
+    begin(assemblies, block, [], ALICE)
+    if is_late:
+        assert assemblies.timed_out(block.hash).peer == ALICE
+    reassembly = Reassembly(block.header, encode_short_ids(block.transaction_hashes), {}.get)
+    step = assemblies.add(Waiting(BOB, Proposal(block.header, sender=BOB), False), reassembly)
+    assert (step if is_late else assemblies.timed_out(block.hash)).peer == BOB
+
+
+def test_forwarder_cannot_lengthen_the_timeout_for_a_later_validator() -> None:
+    assemblies, block = Assemblies(lambda peer: True), block_of(1)
+    begin(assemblies, block, [], ALICE)
+    assemblies.timed_out(block.hash)
+    assert assemblies.answered(ALICE, block.hash, ()).timeout == 1_000 * MILLISECOND
+    assert begin(assemblies, block, [], BOB).peer == BOB
+
+
+def test_announced_transactions_of_a_disputed_list_are_not_awaited() -> None:
+    assemblies, block = Assemblies(hurry=lambda short_ids: [transaction(9).hash]), block_of(1)
+    false_list(assemblies, block, 9)
+    begin(assemblies, block, [], BOB)
+    assert waits_before_a_request(assemblies, block, {ALICE, BOB}) == 0
+
+
+def test_collision_that_one_answer_has_shown_is_not_repeated_with_each_sender() -> None:
+    assemblies, block = Assemblies(lambda peer: True), block_of(1, 2)
+    ids, twin = encode_short_ids(block.transaction_hashes), {transaction(1).hash[:8]: transaction(7)}
+    for peer in (ALICE, BOB):
+        assemblies.add(Waiting(peer, Proposal(block.header), False), Reassembly(block.header, ids, twin.get))
+    assert assemblies.timed_out(block.hash).request.indexes == (1,)
+    ask = assemblies.answered(ALICE, block.hash, items((1, 2)))
+    assert (ask.peer, ask.request.indexes) == (BOB, (0, 1))
 
 
 @pytest.mark.parametrize(("moving", "waits"), [({ALICE}, MOVING_MAX), ({BOB}, 1)])

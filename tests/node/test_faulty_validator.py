@@ -1,6 +1,6 @@
 """Tests that a Byzantine validator cannot turn a node's guards against an honest one, and that its floods stay cheap.
 
-SECURITY.md lists the guards.
+spec/relay.md has the rules.
 """
 
 from collections import Counter
@@ -12,14 +12,14 @@ from term_cluster import TermCluster
 
 from raclette.chain.block import Block
 from raclette.chain.genesis import Genesis, even_alloc, sample_key
+from raclette.chain.roots import ordered_root
 from raclette.chain.transaction import sign_transfer
 from raclette.chain.validator_registry import with_nodes
 from raclette.gossip.events import Topic, Verb
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node import wire
-from raclette.node.consensus import relayed_votes
-from raclette.node.consensus.consensus_relay import GRANTS_PER_BLOCK
-from raclette.node.consensus.relayed_blocks import BLOCKS_PER_AUTHOR_MAX
+from raclette.node.consensus import body_fetcher, bridge, relayed_votes
+from raclette.node.consensus.body_server import GRANTS_PER_BLOCK
 from raclette.node.host import Connected, Drop, Misbehaved, Noted
 from raclette.node.peers import answer_rate_limit
 from raclette.node.peers.answer_rate_limit import QUESTION_BYTES, TRANSACTION_BYTES
@@ -55,9 +55,9 @@ def sent_by(cluster, sender, kind):
 def claim_cut(cluster, bridges, unlinked):
     """Let the liar tell `bridges` that it has no link to `unlinked`."""
     links = wire.Neighbours(frozenset(key(cluster, index) for index in unlinked), all_but=True)
-    for bridge in bridges:
+    for index in bridges:
         status = cluster.node(LIAR).sync.own_status()._replace(neighbours=links)
-        cluster.inject(bridge, LIAR, wire.encode_status(status))
+        cluster.inject(index, LIAR, wire.encode_status(status))
 
 
 def far_proposal(cluster, author, model, salt, turn=0):
@@ -216,48 +216,116 @@ def test_gate_refuses_transactions_behind_another_field():
         cluster.node(0).gate.open(frame, Ed25519Verifier())
 
 
-def test_bridge_relays_only_proposals_that_it_can_serve_and_a_liar_takes_no_room_of_others():
+def bridge_for_the_liar():
+    """Return a silent cluster in which node 0 relays the liar's messages to node 2, and its final block."""
     cluster = Cluster().start()
-    (raw,) = payments(cluster, 1)
-    cluster.submit(0, raw)
+    for raw in payments(cluster, 20):
+        cluster.submit(1, raw)
     cluster.run(100)
-    model = cluster.node(0).chain.block(cluster.node(0).chain.head.hash)
-    cluster.keep = lambda sender, receiver, sent: False
-    claim_cut(cluster, bridges=[0], unlinked=[2])
-    links = wire.Neighbours(frozenset({key(cluster, 2)}), all_but=True)
-    cluster.inject(0, 1, wire.encode_status(cluster.node(1).sync.own_status()._replace(neighbours=links)))
-    cluster.sent.clear()
-    hashes = []
-    for author, salt in [*((LIAR, salt) for salt in range(40)), (1, 40)]:
-        block_hash, frame = far_proposal(cluster, author, model, salt)
-        hashes.append(block_hash)
-        cluster.inject(0, author, frame)
-        cluster.run(20)
-        cluster.inject(0, author, wire.encode_block_transactions(block_hash, [(0, raw)]))
-    relayed = [cluster.node(2).gate.open(sent.frame, Ed25519Verifier()) for sent in sent_by(cluster, 0, "pre-prepare")]
-    relayed = [parcel.content.message.header.hash for parcel in relayed]
-    assert relayed == [*hashes[:BLOCKS_PER_AUTHOR_MAX], hashes[-1]]
-    for block_hash in relayed:
-        cluster.inject(0, 2, wire.encode_get_block_transactions(wire.GetBlockTransactions(block_hash, ())))
-    assert (len(sent_by(cluster, 0, "block-transactions")), sent_by(cluster, 0, "gone")) == (len(relayed), [])
-
-
-def test_one_block_proposed_in_many_views_takes_room_each_time():
-    """Each relayed copy makes the receiver ask for the body again, for which the bridge would finally ration it."""
-    cluster = Cluster().start()
-    (raw,) = payments(cluster, 1)
-    cluster.submit(0, raw)
-    cluster.run(100)
-    model = cluster.node(0).chain.block(cluster.node(0).chain.head.hash)
     cluster.keep = lambda sender, receiver, sent: False
     claim_cut(cluster, bridges=[0], unlinked=[2])
     cluster.sent.clear()
-    for turn in range(40):
-        block_hash, frame = far_proposal(cluster, LIAR, model, 0, turn)
+    return cluster, cluster.node(0).chain.block(cluster.node(0).chain.head.hash)
+
+
+def test_bridge_relays_no_proposal_that_its_engine_has_ignored():
+    cluster, model = bridge_for_the_liar()
+    for salt in range(20):
+        block_hash, frame = far_proposal(cluster, LIAR, model, salt)
         cluster.inject(0, LIAR, frame)
         cluster.run(20)
-        cluster.inject(0, LIAR, wire.encode_block_transactions(block_hash, [(0, raw)]))
-    assert len(sent_by(cluster, 0, "pre-prepare")) == BLOCKS_PER_AUTHOR_MAX
+        cluster.inject(0, LIAR, wire.encode_block_transactions(block_hash, list(enumerate(model.transactions))))
+        assert block_hash in cluster.node(0).bodies.assembled
+    assert not sent_by(cluster, 0, "pre-prepare")
+    assert sum(map(len, cluster.node(0).bridge._early.values())) == bridge.EARLY_MAX
+
+
+@pytest.mark.parametrize("kind", ["commit", "pre-prepare"])
+def test_bridge_relays_a_flood_only_within_its_budget(monkeypatch, kind):
+    """The proposals are bare headers of a final block, to which the bridge adds the list of its transactions."""
+    monkeypatch.setattr(bridge, "BURST_BYTES", 0)
+    monkeypatch.setattr(bridge, "BURST_BYTES_PER_VALIDATOR", 1_000)
+    cluster, model = bridge_for_the_liar()
+    liar = cluster.node(LIAR)
+    core = liar.engine.inner.core
+    for turn in range(200):
+        where = (10**6 + turn) * 4 + core.me, model.number, model.hash, core.me
+        message = core.own_commit(*where) if kind == "commit" else PrePrepare.of(core.own_prepare(*where), model.header)
+        cluster.inject(0, LIAR, liar.blocks.frame(message, public=False))
+        cluster.run(5)
+    allowed = 4 * 1_000 + bridge.BYTES_PER_SECOND
+    assert 0.8 * allowed < sum(len(sent.frame) for sent in sent_by(cluster, 0, kind)) <= allowed
+
+
+def test_bridge_relays_an_early_proposal_once_its_engine_has_accepted_it():
+    """Node 1 is the primary's bridge to node 2, and gets the second proposal before the first."""
+    cluster = Cluster().start().run(100)
+    cluster.keep = lambda sender, receiver, sent: False
+    links = wire.Neighbours(frozenset({key(cluster, 2)}), all_but=True)
+    cluster.inject(1, 0, wire.encode_status(cluster.node(0).sync.own_status()._replace(neighbours=links)))
+    for raw in payments(cluster, 2):
+        cluster.submit(1, raw)
+        cluster.submit(0, raw)
+        cluster.run(100)
+    first, second = (sent.frame for sent in sent_by(cluster, 0, "pre-prepare"))
+    cluster.inject(1, 0, second)
+    assert not sent_by(cluster, 1, "pre-prepare")
+    cluster.inject(1, 0, first)
+    assert [(sent.peers, sent.frame) for sent in sent_by(cluster, 1, "pre-prepare")] == [
+        ((key(cluster, 2),), frame) for frame in (first, second)
+    ]
+
+
+@pytest.mark.parametrize("protocol", ["pbft", "simplex", "hotstuff", "mysticeti"])
+def test_proposal_without_its_body_does_not_keep_the_whole_one_from_the_engine(protocol):
+    cluster = Cluster(protocol=protocol).start()
+
+    def strip(sender, receiver, sent):
+        content = cluster.node(LIAR).gate.open(sent.frame, Ed25519Verifier()).content
+        if isinstance(content, wire.ConsensusMessage) and content.short_ids is not None and sender != LIAR != receiver:
+            payload = cluster.node(LIAR).engine.encode(content.message)
+            cluster._frames.append((cluster.now, LIAR, receiver, wire.encode_engine(payload, None, public=False)))
+        return sender != LIAR
+
+    cluster.keep = strip
+    (raw,) = payments(cluster, 1)
+    cluster.submit(0, raw)
+    cluster.run_until(lambda: cluster.node(2).chain.locate(cluster.node(0).decode(raw).hash) is not None, ms=10_000)
+
+
+def test_author_beyond_its_budget_must_send_what_it_lists_until_the_chain_has_grown(monkeypatch):
+    cluster = Cluster().start().run(100)
+    node, chain_id = cluster.node(0), cluster.genesis.chain_id
+    planted = sign_transfer(sample_key(0), chain_id=chain_id, nonce=9, to=bytes(20), value=1, data=bytes(1_000))
+    monkeypatch.setattr(body_fetcher, "LISTED_BYTES_BURST", 3 * len(planted) - 1)
+    monkeypatch.setattr(body_fetcher, "LISTED_BYTES_PER_SECOND", 0)
+    cluster.inject(0, LIAR, wire.encode_transactions([planted]))
+    model = Block(replace(node.chain.head, transactions_root=ordered_root([planted])), (planted,))
+
+    def is_filled_from_pool(author, salt):
+        block_hash, frame = far_proposal(cluster, author, model, salt)
+        cluster.inject(0, author, frame)
+        return block_hash in node.bodies.assembled
+
+    assert [is_filled_from_pool(LIAR, salt) for salt in range(5)] == [True] * 3 + [False] * 2
+    assert is_filled_from_pool(1, salt=5), "each author has its own budget"
+    cluster.submit(0, payments(cluster, 2)[1])
+    cluster.run(100)
+    assert is_filled_from_pool(LIAR, salt=6)
+
+
+def test_large_transaction_that_an_author_lists_again_is_not_fetched_again():
+    cluster = Cluster().start().run(100)
+    node, chain_id = cluster.node(0), cluster.genesis.chain_id
+    large = sign_transfer(sample_key(0), chain_id=chain_id, nonce=9, to=bytes(20), value=1, data=bytes(100_000))
+    model = Block(replace(node.chain.head, transactions_root=ordered_root([large])), (large,))
+    cluster.keep = lambda sender, receiver, sent: False
+    (first_hash, first), (second_hash, second) = (far_proposal(cluster, LIAR, model, salt) for salt in range(2))
+    cluster.inject(0, LIAR, first)
+    cluster.run(20)
+    cluster.inject(0, LIAR, wire.encode_block_transactions(first_hash, [(0, large)]))
+    cluster.inject(0, LIAR, second)
+    assert second_hash in node.bodies.assembled
 
 
 def test_liars_messages_that_a_validator_relays_do_not_keep_its_own_from_being_relayed(monkeypatch):

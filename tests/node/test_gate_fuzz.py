@@ -300,9 +300,9 @@ def assert_bounded(node: Node) -> None:
     assert sync["requests"] <= 16
     assert sync["fetches"] <= 8
     assert sync["held"] == 0
-    assert len(node.blocks._assemblies) <= 2 * ASSEMBLIES_PER_PEER_MAX
+    assert len(node.bodies._assemblies) <= 2 * ASSEMBLIES_PER_PEER_MAX
     assert all(topic["missing"] <= GossipLimits().missing_peer_max for topic in gossip.values())
-    assert not node.blocks.judging
+    assert not node.consensus_gossip.judging
 
 
 def unsolicited_transactions(scene: Scene) -> bool:
@@ -402,10 +402,10 @@ def test_proposals_full_of_unknown_ids_push_out_only_their_senders_own() -> None
         claim = Claim(liar.public_key, digest, liar.sign(digest))
         payload = node.engine.encode(PrePrepare(view, header, 3, claim))
         scene.say(wire.encode_engine(payload, encode_short_ids(scene.invented(number % 7 + 1)), public=False))
-    assert len(node.blocks._assemblies) == ASSEMBLIES_PER_PEER_MAX
+    assert len(node.bodies._assemblies) == ASSEMBLIES_PER_PEER_MAX
     scene.check(guilty=False)
     cluster.run(60_000)
-    assert not node.blocks.waits
+    assert not node.bodies.waits
 
 
 def test_blocks_without_work_are_refused_before_anything_is_kept_for_them() -> None:
@@ -421,7 +421,7 @@ def test_blocks_without_work_are_refused_before_anything_is_kept_for_them() -> N
         assert not any(isinstance(effect, Transmit) for effect in effects)
         banned = banned or any(isinstance(effect, Drop) and effect.ban > 0 for effect in effects)
     assert banned
-    assert not node.blocks.waits
+    assert not node.bodies.waits
 
 
 def test_false_short_ids_neither_delay_a_proposal_nor_penalise_honest_peers() -> None:

@@ -16,7 +16,7 @@ from raclette.chain.transaction import sign_transfer
 from raclette.engine.contract import Draft
 from raclette.node import host
 from raclette.node import node as nodes
-from raclette.node.consensus.consensus_relay import PUBLIC_FRAMES_MAX
+from raclette.node.consensus.consensus_gossip import PUBLIC_FRAMES_MAX
 from raclette.node.gate import NodeGate
 from raclette.node.node import Node, NodeConfig
 from raclette.node.peers import answer_rate_limit

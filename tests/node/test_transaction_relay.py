@@ -170,7 +170,7 @@ def test_transactions_of_a_replayed_proposal_are_not_credited() -> None:
     block_hash = cluster.node(5).gate.open(proposal, Ed25519Verifier()).content.message.header.hash
     cluster.inject(5, STRANGER, proposal)
     cluster.run(50).inject(5, STRANGER, encode_block_transactions(block_hash, [(0, raw)]))
-    assert not cluster.node(5).blocks.waits
+    assert not cluster.node(5).bodies.waits
     assert cluster.node(5).gains() == Gains(0, 0)
 
 

@@ -23,7 +23,7 @@ BLOCKS_PER_ITEM = 3
 # Limits of caches that take thousands of blocks to fill, and the limit that they get here.
 LIMITS = (
     "chain.archive.HEADERS_CACHED_MAX",
-    "node.consensus.consensus_relay.STATEMENTS_MAX",
+    "node.consensus.consensus_gossip.STATEMENTS_MAX",
     "node.consensus.self_checks.SIGNATURES_MAX",
     "node.consensus.self_checks.VOTES_MAX",
     "node.decode_cache.GENERATION",

@@ -4,11 +4,15 @@ Source: BIP 152, "Compact Block Relay" (the idea; the encoding differs).
 
 A short id is the first SHORT_ID_BYTES of the transaction hash. BIP 152 salts its ids per block against prepared
 collisions, which makes the receiver hash its whole pool for every block. Unsalted ids use the pool's existing index. A
-prepared collision (2**32 hashes) only causes a root mismatch and a request for the whole body.
+prepared collision (2**32 hashes) only causes a request for the whole body.
+
+Equal short ids only suggest equal transactions. So a wrong root or an oversized body is a peer's fault only if that
+peer has supplied every transaction; until then, the failure discards the suggestions (`Stage`).
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from copy import copy
+from enum import IntEnum
 from typing import TypeAlias
 
 from raclette.chain.block import BLOCK_BYTES_MAX, BLOCK_TRANSACTIONS_MAX, Block
@@ -30,6 +34,14 @@ def encode_short_ids(transaction_hashes: Iterable[bytes]) -> bytes:
     return b"".join([transaction_hash[:SHORT_ID_BYTES] for transaction_hash in transaction_hashes])
 
 
+class Stage(IntEnum):
+    """Where a `Reassembly` takes transactions from. Each failure empties it, and leads to the next stage."""
+
+    POOLED = 0  # from the mempool, and the rest as in DISTINCT
+    DISTINCT = 1  # from the peer, one for each short id; skipped unless an id is repeated
+    WHOLE = 2  # from the peer, one for each index
+
+
 class Reassembly:
     """A block being rebuilt from short ids.
 
@@ -37,7 +49,7 @@ class Reassembly:
     `_raws` and `_hashes` have one entry for each transaction, in block order. `_ids` never changes.
     """
 
-    __slots__ = ("_compute_root", "_hashes", "_ids", "_needs_whole_body", "_raws", "_total_bytes", "header")
+    __slots__ = ("_compute_root", "_hashes", "_ids", "_indexes", "_raws", "header", "size", "stage")
 
     def __init__(self, header: Header, ids: bytes, lookup: Lookup, root: Root = ordered_root) -> None:
         """Start from the output of `encode_short_ids`; `lookup` is `Mempool.by_short_id`. Raises DecodeError."""
@@ -49,11 +61,10 @@ class Reassembly:
         self.header = header
         self._compute_root = root
         self._ids = [ids[i : i + SHORT_ID_BYTES] for i in range(0, len(ids), SHORT_ID_BYTES)]
-        self._total_bytes = 0
-        # True once the mempool's matches were discarded: the peer supplies the whole body, and a mismatch is its fault.
-        self._needs_whole_body = False
-        # None stands for a missing transaction. `_total_bytes` is the size of the others. Only `fill` checks it against
-        # BLOCK_BYTES_MAX; a match from the mempool shares its bytes with the pool.
+        self._indexes: dict[bytes, list[int]] | None = None  # the cache of `_indexes_by_id`
+        self.stage = Stage.POOLED
+        # None stands for a missing transaction. `size` is the bytes of the others, never above BLOCK_BYTES_MAX.
+        self.size = 0
         self._raws: list[bytes | None] = []
         # The full hash wherever `_raws` has a transaction; elsewhere the short id, as a placeholder that is never read.
         self._hashes = self._ids.copy()
@@ -61,7 +72,9 @@ class Reassembly:
             self._raws.append(None if pooled is None else pooled.raw)
             if pooled is not None:
                 self._hashes[index] = pooled.hash
-                self._total_bytes += len(pooled.raw)
+                self.size += len(pooled.raw)
+        if self.size > BLOCK_BYTES_MAX:
+            self._fall_back()
 
     def __len__(self) -> int:
         return len(self._ids)
@@ -72,65 +85,77 @@ class Reassembly:
         return self._ids
 
     def missing(self) -> tuple[int, ...]:
-        """Return the indexes still to request, in order; all of them after a root mismatch."""
-        return tuple(index for index, raw in enumerate(self._raws) if raw is None)
+        """Return the indexes still to request, in order."""
+        if self.stage is Stage.WHOLE:
+            return tuple(index for index, raw in enumerate(self._raws) if raw is None)
+        return tuple(sorted(self.missing_ids().values()))
 
     def missing_ids(self) -> dict[bytes, int]:
         """Return the index of each missing transaction by its short id; the last index if an id is repeated."""
-        return {self._ids[index]: index for index in self.missing()}
+        return {self._ids[index]: index for index, raw in enumerate(self._raws) if raw is None}
 
     def fill(self, items: Mapping[int, bytes]) -> None:
         """Add raw transactions from a peer, by their index in the block. Those already present are ignored.
 
-        Raises InvalidBlock (bad-index, wrong-transaction, block-too-large); the items before the bad one stay.
+        Raises InvalidBlock (bad-index, wrong-transaction; block-too-large only in the last stage).
         """
+        by_index: dict[int, tuple[bytes, bytes]] = {}  # (raw transaction, hash)
         for index, raw in items.items():
             if not 0 <= index < len(self._ids):
                 raise InvalidBlock("bad-index", f"{index} of {len(self._ids)} transactions")
-            if self._raws[index] is not None:
-                continue
-            full_hash = keccak256(raw)
-            if full_hash[:SHORT_ID_BYTES] != self._ids[index]:
-                raise InvalidBlock("wrong-transaction", f"the one at {index} does not have the id announced")
-            if self._total_bytes + len(raw) > BLOCK_BYTES_MAX:
-                raise InvalidBlock("block-too-large", f"more than {BLOCK_BYTES_MAX} bytes")
+            if self._raws[index] is None:
+                by_index[index] = raw, keccak256(raw)
+                if by_index[index][1][:SHORT_ID_BYTES] != self._ids[index]:
+                    raise InvalidBlock("wrong-transaction", f"the one at {index} does not have the id announced")
+        if by_index and self.stage is not Stage.WHOLE:
+            by_id, indexes = {self._ids[index]: item for index, item in by_index.items()}, self._indexes_by_id()
+            by_index = {index: item for short_id, item in by_id.items() for index in indexes[short_id]}
+        self.size += sum(len(raw) for raw, _ in by_index.values())
+        if self.size > BLOCK_BYTES_MAX:
+            self._fail(InvalidBlock("block-too-large", f"more than {BLOCK_BYTES_MAX} bytes"))
+            return
+        for index, (raw, full_hash) in by_index.items():
             self._raws[index], self._hashes[index] = raw, full_hash
-            self._total_bytes += len(raw)
 
     def block(self) -> Block | None:
-        """Return the block if complete, else None. The first root mismatch discards all transactions.
-
-        Raises InvalidBlock (body-root) for a mismatch once `is_whole` holds, or if the body is empty.
-        """
+        """Return the block if complete, else None. Raises InvalidBlock (body-root) in the last stage, or if empty."""
         raws = [raw for raw in self._raws if raw is not None]
         if len(raws) < len(self._raws):
             return None
         if self._compute_root(raws) == self.header.transactions_root:
             return Block.with_hashes(self.header, tuple(raws), tuple(self._hashes))
-        # A mempool transaction with a colliding short id may have caused the mismatch. Origins are not tracked, so only
-        # two cases rule that out: the mempool's matches were discarded, or there are no transactions.
-        is_peers_fault = self._needs_whole_body or not raws
-        self._forget_all()
-        if is_peers_fault:
-            raise InvalidBlock("body-root", f"of block {self.header.number}")
+        self._fail(InvalidBlock("body-root", f"of block {self.header.number}"))
         return None
 
-    @property
-    def is_whole(self) -> bool:
-        """Whether the whole body must come from the peer. For whether it is complete, see `missing`."""
-        return self._needs_whole_body
+    def _indexes_by_id(self) -> dict[bytes, list[int]]:
+        if self._indexes is None:
+            self._indexes = {}
+            for index, short_id in enumerate(self._ids):
+                self._indexes.setdefault(short_id, []).append(index)
+        return self._indexes
 
-    def _forget_all(self) -> None:
-        self._raws, self._hashes = [None] * len(self._ids), self._ids.copy()
-        self._total_bytes = 0
-        self._needs_whole_body = True
+    def _fail(self, fault: InvalidBlock) -> None:
+        """Discard all transactions; raise `fault` if no collision of short ids can have caused it."""
+        is_peers_fault = self.stage is Stage.WHOLE or not self._ids
+        self._fall_back()
+        if is_peers_fault:
+            raise fault
 
-    def anew(self) -> "Reassembly":
-        """Return a copy with all transactions missing, for another peer's answers."""
-        # A shallow copy is safe: `_forget_all` replaces both lists that `fill` changes.
+    def _fall_back(self) -> None:
+        has_repeats = len(self._indexes_by_id()) < len(self._ids)
+        self.stage = Stage.DISTINCT if self.stage is Stage.POOLED and has_repeats else Stage.WHOLE
+        self._empty()
+
+    def _empty(self) -> None:
+        self._raws, self._hashes, self.size = [None] * len(self._ids), self._ids.copy(), 0
+
+    def for_peer(self) -> "Reassembly":
+        """Return a copy for one peer's answers. After the first stage it is empty, so that it can prove a fault."""
         other = copy(self)
-        other._forget_all()
+        other._raws, other._hashes = self._raws.copy(), self._hashes.copy()
+        if self.stage is not Stage.POOLED:
+            other._empty()
         return other
 
 
-__all__ = ["SHORT_ID_BYTES", "Lookup", "Reassembly", "Root", "encode_short_ids"]
+__all__ = ["SHORT_ID_BYTES", "Lookup", "Reassembly", "Root", "Stage", "encode_short_ids"]

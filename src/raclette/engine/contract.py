@@ -223,7 +223,8 @@ class OptionalMembers(NamedTuple):
 
     # Returns the vote in a message, or None, so that the host can count votes (`vote_counting.CountsVotes`).
     ballot: Callable[[Message], VoteInfo | None] | None = None
-    # Finds by hash a block that only the engine holds, not the chain. The node calls it when a peer asks for the body.
+    # Finds by hash a block that only the engine holds, not the chain. A node relays a proposal only if it finds
+    # its block in the chain or here, since a peer may ask for the body.
     carried: Callable[[bytes], Block | None] | None = None
     # Checks the proof of work of a header whose parent is unknown. Raises InvalidHeader.
     check_orphan: Callable[[Header], None] | None = None

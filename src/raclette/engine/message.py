@@ -5,6 +5,7 @@ a signature to verify: author, digest and signature. An *outer* engine runs an *
 one *term*, the period of one validator set. It wraps the inner engine's messages in envelopes, as `inner`.
 """
 
+from collections.abc import Callable
 from typing import Any, ClassVar, NamedTuple, Protocol, TypeGuard, runtime_checkable
 
 from raclette.chain.block import Block
@@ -88,6 +89,16 @@ def is_closed(message: Message) -> bool:
     Such a message stays opaque: it has no claims and no effect, and encodes to the bytes that were received.
     """
     return bool(getattr(message, "closed", False))
+
+
+def with_stored_certificate(message: Message, certificate_of: Callable[[bytes], bytes]) -> Message | None:
+    """Return the message as a node may relay it; None if it may not. `certificate_of(block_hash)` reads the chain.
+
+    If only the engine can tell whether an attached certificate is valid, a peer may have attached a false one to a true
+    block. Such a message has the method `vouched`, which puts the certificate that the engine has stored in its place.
+    """
+    vouched = getattr(message, "vouched", None)
+    return message if vouched is None else vouched(certificate_of)
 
 
 def block_of(message: Message) -> bytes:

@@ -44,6 +44,17 @@ class Decided:
         return replace(self, block=block)
 
 
+class ElectedDecided(Decided):
+    """A `Decided` whose signers are elected on the chain, so that decoding cannot tell whether they are a quorum."""
+
+    __slots__ = ()
+
+    def vouched(self, certificate_of: Callable[[bytes], bytes]) -> Self | None:
+        """Return a copy for encoding, with the certificate that this node has stored; None if it has none."""
+        certificate = certificate_of(self.header.hash)
+        return replace(self, certificate=certificate, proof=()) if certificate else None
+
+
 class Synced(Decided):
     """A header from sync and its verified certificate, in the form of a message. It is never sent.
 

@@ -229,7 +229,7 @@ def _announce_head(world: World, mined: MinedChain) -> None:
     block = second.chain.block(second.chain.head.hash)
     # `out` collects a node's effects during an event. No event is running here, so this code passes them to the host.
     second.out.begin(world.kernel.now)
-    second.blocks.publish(mined.announce(block))
+    second.consensus_gossip.publish(mined.announce(block))
     world.hosts[1].carry_out(second.out.take())
 
 

@@ -11,7 +11,7 @@ from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, Swap, do_nothing, mutant
 from raclette.node import wire
 from raclette.node.consensus import thin_relay
-from raclette.node.consensus.consensus_relay import ConsensusRelay
+from raclette.node.consensus.consensus_gossip import ConsensusGossip
 from raclette.node.consensus.vote_relay import VoteRelay
 from raclette.node.host import Lane
 from raclette.node.pool.transactions import TransactionHandler
@@ -58,7 +58,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _bug("R92", "pbft", "REP-3", "a link report is sent once",
          Swap(VoteRelay, "repeated_report", do_nothing), checker="link-reports"),
     _bug("R93", "ballot", "REP-4", "a vote crosses a node without a vote only once",
-         Swap(ConsensusRelay, "repeat", do_nothing)),
+         Swap(ConsensusGossip, "repeat", do_nothing)),
     _bug("R94", "nakamoto", "REP-5", "an accepted transaction is dropped while a reorganisation has undone its funding",
          Swap(TransactionHandler, "_clear_doubts", _drop_promises_too), checker="ledger-pool"),
     _bug("R95", "pbft", "TERM-29", "a message of an earlier term is not answered with the handover",

@@ -1,15 +1,16 @@
 """Reconstruction of compact blocks: fills short transaction ids from the mempool and requests the rest.
 
 A compact block is a header and a list of short ids. A consensus message with such a block waits here until the body is
-complete. `Assemblies` only keeps state: it returns a `Step`, which `consensus_relay` carries out.
+complete. `Assemblies` only keeps state: it returns a `Step`, which `body_fetcher` carries out.
 
 1. Proposals are sent with priority over transactions, so missing transactions get a moment to arrive by gossip.
 2. The block waits longer for *announced* transactions: peers have sent only their ids, and gossip is fetching them.
-3. The sender is asked for what is still missing.
-4. After a timeout or an id collision (wrong root), each peer that sent the block is asked in turn for the whole body.
+3. The senders are asked in turn for what is still missing, the block's author first.
+4. After an id collision (wrong root), they are asked for the whole body.
 
-The list of short ids is not authenticated, unlike the header. So each sender's list is a separate *offer*: a false one
-penalises its sender, and the block is filled from the others.
+No signature covers the list of short ids, so it is only a hint. Each sender's list is a separate *offer*: a false one
+penalises only its sender, and the block is filled from the others. No sender keeps another validator's offer from being
+tried for longer than one ANSWER_TIMEOUT.
 
 Each block has one timer, which every `Wait` or `Ask` sets anew and which calls `timed_out`. Times are in nanoseconds.
 The caller names two sets of peers that get more time, since their answer may already be under way:
@@ -25,10 +26,10 @@ from collections.abc import Callable, Container, Sequence
 from typing import NamedTuple, TypeAlias
 
 from raclette.chain.block import BLOCK_BYTES_MAX, Block
-from raclette.chain.compact import Reassembly
+from raclette.chain.compact import Reassembly, Stage
 from raclette.chain.ledger import Transaction
 from raclette.chain.mempool import SHORT_ID_BYTES
-from raclette.engine.message import CarriesBlock
+from raclette.engine.message import CarriesBlock, author_of
 from raclette.node.wire import GetBlockTransactions
 from raclette.primitives.errors import InvalidBlock
 from raclette.primitives.marks import mark
@@ -51,7 +52,8 @@ GOSSIP_GRACE = 10 * MILLISECOND
 # Timeout of a request: several bad round trips. Doubles after each failed round of all peers, up to the maximum.
 ANSWER_TIMEOUT = 500 * MILLISECOND
 ANSWER_TIMEOUT_MAX = 4 * SECOND
-# Most timeouts that are ignored because frames of the asked peer are queued at our gate, or its link is busy.
+# Most timeouts that are ignored because frames of the asked peer are queued at our gate, or its link is busy. None is
+# while a validator has sent the block and has not been asked.
 UNHEARD_MAX = 20
 # Replaces `UNHEARD_MAX` if every sender has been asked and has a busy link, so that another request would only queue a
 # second copy. It also bounds the waits of stage 2. It lets the slowest supported link carry the largest block.
@@ -107,11 +109,9 @@ class _Offer:
     __slots__ = ("missing", "reassembly")
 
     def __init__(self, reassembly: Reassembly) -> None:
-        # The partial body. After a wrong root it empties itself, since a mempool match may have been an id collision.
-        # `is_whole` then means that all transactions must come from a peer, not that the body is complete.
-        self.reassembly = reassembly
+        self.reassembly = reassembly  # the partial body
         # Short ids that gossip may still bring, with their indexes; empty once we have asked.
-        self.missing = reassembly.missing_ids()
+        self.missing = reassembly.missing_ids() if reassembly.stage is Stage.POOLED else {}
 
 
 class _Pending:
@@ -134,7 +134,7 @@ class _Pending:
         # The peer against whose limit the block counts: its earliest remaining sender.
         self.owner = owner
         self.waiting: list[Waiting] = []
-        # Sender -> offer, in order of arrival. Senders of equal lists share one object.
+        # Sender -> offer, in order of arrival. Senders of equal lists share one object until they are asked.
         self.offers: dict[bytes, _Offer] = {}
         # An ordered set of the peers with unanswered requests. The timer is for the last one.
         self.asked: dict[bytes, None] = {}
@@ -192,7 +192,7 @@ class Assemblies:
         """Queue a message whose block is missing.
 
         `reassembly` is the sender's list, filled from the mempool. Return `Ready` if that completes the block, and else
-        `Wait` or `Ask` for a new block. Return None if the block was pending already, or a limit drops the message.
+        `Wait` or `Ask`. Return None if an earlier step still holds, or a limit drops the message.
         Raises InvalidBlock (body-root) if the sender's list does not match the header.
         """
         block_hash, peer = waiting.message.header.hash, waiting.peer
@@ -212,13 +212,15 @@ class Assemblies:
         offer = next(equal_offers, None)
         if offer is not None:
             pending.offers[peer] = offer
-            return None
-        offer = pending.offers[peer] = _Offer(reassembly)
-        ready = self._take_if_complete(block_hash, pending, peer, offer)
-        if ready is not None:
-            return ready
-        if was_pending:  # the first offer has already started a wait or a request
-            return None
+        else:
+            offer = pending.offers[peer] = _Offer(reassembly)
+            if (ready := self._take_if_complete(block_hash, pending, peer, offer)) is not None:
+                return ready
+        if was_pending:
+            # The author need not wait for a forwarder's answer, nor a validator for a peer's second attempt.
+            is_author, has_retried = peer == author_of(waiting.message), pending.attempts > len(pending.tried)
+            is_due = pending.attempts and (is_author or has_retried) and peer in self._untried_validators(pending)
+            return self.ask(block_hash) if is_due else None
         # If nothing was missing and yet there is no block, the root was wrong, and gossip cannot help.
         return Wait(block_hash, GOSSIP_GRACE) if offer.missing else self.ask(block_hash)
 
@@ -255,13 +257,16 @@ class Assemblies:
             self._withdraw(block_hash, pending, peer)
             raise
         ready = self._take_if_complete(block_hash, pending, peer, offer)
+        for other in pending.offers.values():  # equal lists would fail in the same way
+            if other.reassembly.stage < offer.reassembly.stage and other.reassembly.ids == offer.reassembly.ids:
+                other.reassembly = offer.reassembly.for_peer()
         # If the block is still incomplete, ask again, unless a later request is already open.
         return ready if ready is not None or is_late else self.ask(block_hash)
 
     def timed_out(self, block_hash: bytes, unheard: Container[bytes] = (), moving: Container[bytes] = ()) -> Step:
-        """Request what is missing after the grace period, or the whole body from the next peer after a timeout.
+        """Request what is missing after the grace period, or from the next peer after a timeout.
 
-        Keeps waiting if the asked peer is in `unheard`, whose frames are still queued, or in `moving`.
+        Keeps waiting if the asked peer is in `unheard` or `moving`, unless a validator is still to be asked.
         """
         pending = self._pending.get(block_hash)
         if pending is None:
@@ -271,17 +276,21 @@ class Assemblies:
             pending.timeouts += 1
             # Wait longer if there is nobody better to ask: every sender has an open request and a busy link.
             limit = MOVING_MAX if all(one in moving and one in pending.asked for one in pending.offers) else UNHEARD_MAX
-            if (peer in unheard or peer in moving) and pending.timeouts <= limit:
+            may_be_answering = peer in unheard or peer in moving
+            if may_be_answering and pending.timeouts <= limit and not self._untried_validators(pending):
                 return Wait(block_hash, ANSWER_TIMEOUT)
         elif not pending.attempts:
             # Stage 2: wait on if gossip is fetching what the owner's list lacks, but only briefly if a sender is idle.
             pending.waits += 1
             pending.idle_waits += not all(peer in moving for peer in pending.offers)
             has_time = pending.waits <= MOVING_MAX and pending.idle_waits <= IDLE_WAITS_MAX
-            pending.awaited = self._hurry(pending.offers[pending.owner].missing) if has_time else []
+            # If the lists differ, the owner's may name transactions that only a liar has announced.
+            offer = pending.offers[pending.owner]
+            is_undisputed = all(other is offer for other in pending.offers.values())
+            pending.awaited = self._hurry(offer.missing) if has_time and is_undisputed else []
             if pending.awaited:
                 return Wait(block_hash, ANSWER_TIMEOUT)
-        return self.ask(block_hash, everything=True)
+        return self.ask(block_hash)
 
     def resume(self, expects: Callable[[bytes], bool]) -> list[Step]:
         """End stage 2 early for each block whose announced transactions gossip can no longer bring: ask a sender.
@@ -309,10 +318,9 @@ class Assemblies:
             return None
         return self.ask(block_hash)
 
-    def ask(self, block_hash: bytes, *, everything: bool = False) -> Ask | None:
+    def ask(self, block_hash: bytes) -> Ask | None:
         """Ask the block's next sender, in round-robin order, for the missing transactions.
 
-        `everything` asks for the whole body instead, but is ignored in a block's first request.
         Return None if the block is not pending, or has just been given up after `ATTEMPTS_MAX` requests.
         """
         pending = self._pending.get(block_hash)
@@ -321,18 +329,19 @@ class Assemblies:
         peers = list(pending.offers)
         untried = [peer for peer in peers if peer not in pending.tried]
         # Each validator gets one request, before other senders and beyond the limit, which liars could use up.
-        peer = next(filter(self._is_validator, untried), None)
+        peer = next(iter(self._untried_validators(pending)), None)
         if peer is None:
             if pending.attempts >= ATTEMPTS_MAX:
                 del self._pending[block_hash]
                 return None
             peer = untried[0] if untried else peers[pending.attempts % len(peers)]
-        pending.tried.add(peer)
         offer = pending.offers[peer]
-        if (everything and pending.attempts) or offer.reassembly.is_whole:
+        if peer not in pending.tried:
+            # Give this peer a body of its own to fill, so that no other peer's answer can be blamed on it.
+            pending.tried.add(peer)
+            offer = pending.offers[peer] = _Offer(offer.reassembly.for_peer())
+        if offer.reassembly.stage is not Stage.POOLED:
             mark("whole-body-requested")
-            # Give this peer an empty body of its own to fill, so that a wrong root can be blamed on its answers alone.
-            offer = pending.offers[peer] = _Offer(offer.reassembly.anew())
         for other in pending.offers.values():
             other.missing = {}  # gossip no longer fills any offer
         timeout = min(ANSWER_TIMEOUT << (pending.attempts // len(peers)), ANSWER_TIMEOUT_MAX)
@@ -340,6 +349,12 @@ class Assemblies:
         pending.asked.pop(peer, None)  # so that the peer is inserted last
         pending.asked[peer] = None
         return Ask(peer, GetBlockTransactions(block_hash, offer.reassembly.missing()), timeout)
+
+    def _untried_validators(self, pending: _Pending) -> list[bytes]:
+        """Return the validators that have sent the block and were not asked: its author, then in order of arrival."""
+        authors = {one.peer for one in pending.waiting if one.peer == author_of(one.message)}
+        untried = (peer for peer in pending.offers if peer not in pending.tried and self._is_validator(peer))
+        return sorted(untried, key=lambda peer: peer not in authors)
 
     def arrived(self, block: Block) -> tuple[Waiting, ...]:
         """Release the messages that waited for a block that arrived another way."""
@@ -373,9 +388,8 @@ class Assemblies:
             index = offer.missing.pop(transaction.hash[:SHORT_ID_BYTES], None)
             if index is not None:
                 raw_by_index[index] = transaction.raw
-        try:
-            offer.reassembly.fill(raw_by_index)
-        except InvalidBlock:
+        offer.reassembly.fill(raw_by_index)
+        if offer.reassembly.stage is not Stage.POOLED:
             offer.missing = {}  # the body exceeds a block's size: stop using gossip, and let the sender supply it
             return False
         return not offer.missing

@@ -5,8 +5,13 @@ A *turn* is the node's handling of one input, such as a received frame or a time
 
 from typing import Protocol
 
+from raclette.chain.block import Block
+from raclette.chain.chain import Chain
+from raclette.chain.compact import encode_short_ids
 from raclette.engine.contract import Engine
 from raclette.engine.events import Event
+from raclette.engine.message import Message, carries_block
+from raclette.node.wire import encode_engine
 
 
 class EnginePort(Protocol):
@@ -22,3 +27,16 @@ class EnginePort(Protocol):
 
     def enqueue(self, event: Event, *, straight: bool = False) -> None:
         """Queue an event for the engine in this turn. `straight` marks a direct message, as opposed to gossip."""
+
+
+def frame_of(engine: Engine, message: Message, *, public: bool) -> bytes:
+    """Encode a consensus message for the wire, with its block's body (if any) as short ids. `public` marks gossip."""
+    block = message.block if carries_block(message) else None
+    short_ids = None if block is None else encode_short_ids(block.transaction_hashes)
+    return encode_engine(engine.encode(message), short_ids, public=public)
+
+
+def accepted_block(engine: Engine, chain: Chain, block_hash: bytes) -> Block | None:
+    """Return a block that the engine has accepted: from the chain, or from its optional method `carried`."""
+    block, carried = chain.block(block_hash), getattr(engine, "carried", None)
+    return carried(block_hash) if block is None and carried is not None else block

@@ -20,7 +20,7 @@ from raclette.engine.contract import Engine
 from raclette.engine.effects import Accuse, Effect
 from raclette.engine.events import Event, Received, Started
 from raclette.engine.message import carries_block
-from raclette.node.consensus.consensus_relay import ConsensusRelay
+from raclette.node.consensus.consensus_gossip import ConsensusGossip
 from raclette.node.outbound import Outbound
 from raclette.primitives.errors import PeerFault
 
@@ -58,11 +58,11 @@ def is_reproducible(event: Event, make_engine: Callable[[], Engine]) -> bool:
 
 
 def report(
-    event: Event, error: Exception, peer: bytes | None, blocks: ConsensusRelay, out: Outbound
+    event: Event, error: Exception, peer: bytes | None, gossip: ConsensusGossip, out: Outbound
 ) -> tuple[Effect, ...]:
     """Log a restart, and keep the event's block from being gossiped. Return an accusation of `peer`, if any."""
     if isinstance(event, Received) and carries_block(event.message):
-        blocks.drop(event.message.header.hash)
+        gossip.reject(event.message.header.hash)
     frames = extract_tb(error.__traceback__)
     where = f"{frames[-1].filename}:{frames[-1].lineno}" if frames else ""
     kind = event.message.kind if isinstance(event, Received) else type(event).__name__

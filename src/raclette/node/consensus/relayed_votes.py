@@ -1,4 +1,4 @@
-"""Deduplication of relayed validator messages, for nodes (`vote_relay`) and simulated engines (`sim.engines`).
+"""Deduplication of relayed validator messages, for nodes (`bridge`) and simulated engines (`sim.engines`).
 
 If two validators have no link, several others relay their messages, so one message can arrive many times. A *word* is a
 signed consensus message, represented here by its hash. The *engine* is this node's consensus state machine.
@@ -37,6 +37,10 @@ class RelayedHashes:
         self._known: OrderedDict[Hashable, tuple[int, Hashable]] = OrderedDict()
         # Source -> number of its entries in `_known`.
         self._count_by_source: dict[Hashable, int] = {}
+
+    def has(self, now: int, word: Hashable) -> bool:
+        """Return whether the message was recorded within REPEAT_AFTER."""
+        return word in self._known and now < self._known[word][0] + REPEAT_AFTER
 
     def add(self, now: int, source: Hashable, word: Hashable) -> RelayStatus:
         """Record and classify a message. Past its source's limit, it goes to our engine but is not relayed.

@@ -21,8 +21,7 @@ from collections.abc import Callable
 from typing import cast
 
 from raclette.engine.events import Received
-from raclette.node.consensus.consensus_relay import ConsensusRelay
-from raclette.node.consensus.engine_port import EnginePort
+from raclette.node.consensus.engine_port import EnginePort, frame_of
 from raclette.node.host import Lane
 from raclette.node.outbound import Outbound
 from raclette.node.peers.links import Links
@@ -52,12 +51,11 @@ class TermHandler:
         port: EnginePort,
         out: Outbound,
         links: Links,
-        blocks: ConsensusRelay,
         term_started: Callable[[Term], None],
     ) -> None:
         # `port` queues events for the engine, `out` collects the node's effects, and `links` iterates over the ids
-        # of the connected peers. `blocks` is used only to encode consensus messages for the wire.
-        self._port, self._out, self._links, self._blocks = port, out, links, blocks
+        # of the connected peers.
+        self._port, self._out, self._links = port, out, links
         self._term_started = term_started  # the node's callback for each change of term
         # The newcomers of records that more than f seats have approved. The node keeps links to them as to validators.
         self.newcomers: tuple[bytes, ...] = ()
@@ -148,7 +146,9 @@ class TermHandler:
         for message in messages:
             receivers = tuple(peer for peer in peers if message not in self._sent.get(peer, ()))
             if receivers:
-                self._out.transmit(receivers, Lane.CONSENSUS, self._blocks.frame(message, public=False), message.kind)
+                self._out.transmit(
+                    receivers, Lane.CONSENSUS, frame_of(self.engine, message, public=False), message.kind
+                )
         self._sent.update(dict.fromkeys(peers, messages))  # each peer now has all; the shared list is never changed
         if messages and not self._repeat_scheduled:
             self._repeat_scheduled = True

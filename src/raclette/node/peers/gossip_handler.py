@@ -129,6 +129,11 @@ class GossipHandler:
         if ids:
             self._gossip.lacks(topic, ids)
 
+    def forget(self, topic: Topic, ids: Sequence[bytes]) -> None:
+        """Mark items as unseen, since what arrived under their ids has turned out to be useless."""
+        self._gossip.lacks(topic, ids)
+        self._gossip.forget_lacking(topic, ids)
+
     def announce(self, peers: tuple[bytes, ...], topic: Topic, ids: Sequence[bytes]) -> None:
         """Announce held items to these peers directly, whether their links are eager or lazy."""
         for start in range(0, len(ids), IDS_PER_FRAME_MAX):

@@ -10,6 +10,7 @@ the decoder (`ballot.codec`) derives from it, so a peer cannot make the two diff
 election: the engine still counts the votes. BAL-n are rules of spec/ballot.md.
 """
 
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import ClassVar
 
@@ -78,6 +79,10 @@ class Candidate:
     def claims(self) -> tuple[Claim, ...]:
         """Return the signatures in the parent's certificate."""
         return self.proof
+
+    def vouched(self, certificate_of: Callable[[bytes], bytes]) -> "Candidate":
+        """Return a copy for encoding, with the parent's certificate that this node has stored, if any (BAL-12)."""
+        return replace(self, certificate=certificate_of(self.header.parent_hash), proof=())
 
     def with_block(self, block: Block) -> "Candidate":
         """Return a copy with the body attached. Raises Misuse if it belongs to another header."""

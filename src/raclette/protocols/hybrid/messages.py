@@ -22,7 +22,7 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.message import Message, carries_block
 from raclette.primitives.signing import Claim, digest_of
-from raclette.protocols.certified import Decided
+from raclette.protocols.certified import ElectedDecided
 from raclette.protocols.hybrid.committee_schedule import Day, Entry
 from raclette.protocols.hybrid.fruits import Fruit
 
@@ -164,7 +164,7 @@ class Signed:
 
 
 @dataclass(frozen=True, slots=True)
-class Logged(Decided):
+class Logged(ElectedDecided):
     """HYB-22: a block of the log with its proof: the signatures of at least a third of its committee's seats.
 
     `Decided` supplies the fields: `header`, `certificate` (the encoded proof), `proof` (its claims) and `block`.

@@ -548,7 +548,8 @@ class MysticetiEngine(Replica):
 
     def carried(self, block_hash: bytes) -> Block | None:
         """Return a vertex's body, which the chain does not store."""
-        return next((vertex.block for vertex in self.graph.vertices.values() if vertex.header.hash == block_hash), None)
+        vertex = self.graph.by_block_hash.get(block_hash)
+        return None if vertex is None else vertex.block
 
     def restore(self, key: bytes, value: bytes) -> bool:
         """Decode a stored vertex into `_stored` (MYS-41). Return False if the key is not a vertex's."""

@@ -36,6 +36,8 @@ class Graph:
         # `vertices`, `links` and `rounds` always cover the same vertices; the first two are keyed by digest.
         self.vertices: dict[bytes, Vertex] = {}
         self.links: dict[bytes, Links] = {}
+        # The same vertices by their header's hash. Of an equivocator's vertices with one header, any will do.
+        self.by_block_hash: dict[bytes, Vertex] = {}
         # Round -> author -> its vertices in order of arrival. Only an author that equivocates has more than one.
         self.rounds: dict[int, dict[int, list[Ref]]] = {}
 
@@ -51,7 +53,7 @@ class Graph:
     def add(self, ref: Ref, vertex: Vertex) -> None:
         """Insert a vertex under its own `ref`, unless present. The caller has checked that `missing` is empty."""
         if ref.digest not in self.vertices:
-            self.vertices[ref.digest] = vertex
+            self.vertices[ref.digest] = self.by_block_hash[vertex.header.hash] = vertex
             links = _links.get(ref.digest)
             if links is None:
                 links = _links[ref.digest] = Links({(parent.round, parent.author): parent for parent in vertex.parents})
@@ -100,6 +102,7 @@ class Graph:
         last = self.horizon - SPARE_ROUNDS
         dropped = [ref for round in sorted(self.rounds) if round <= last for ref in self._refs_in(round)]
         for ref in dropped:
+            self.by_block_hash.pop(self.vertices[ref.digest].header.hash, None)
             del self.vertices[ref.digest], self.links[ref.digest]
             # Rounds are dropped whole, so the first vertex of each removes the entry for all.
             self.rounds.pop(ref.round, None)

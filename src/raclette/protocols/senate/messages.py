@@ -23,7 +23,7 @@ from typing import ClassVar, NamedTuple, TypeAlias
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.primitives.signing import Claim, Lot
-from raclette.protocols.certified import Decided
+from raclette.protocols.certified import ElectedDecided
 
 # Pairs of (node id, signature), sorted by node id.
 Votes: TypeAlias = tuple[tuple[bytes, bytes], ...]
@@ -184,7 +184,7 @@ class RoundChange:
 
 
 @dataclass(frozen=True, slots=True)
-class Committed(Decided):
+class Committed(ElectedDecided):
     """Announcement of a block with a quorum of COMMITs; the claims begin with the director's lots.
 
     `Decided` supplies the fields: the header, its encoded certificate, and the signatures in that certificate.

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from typing import NamedTuple, TypeAlias
 
 from raclette.node.consensus.block_reassembly import ASSEMBLIES_MAX
-from raclette.node.consensus.consensus_relay import PUBLIC_FRAMES_MAX
+from raclette.node.consensus.consensus_gossip import PUBLIC_FRAMES_MAX
 from raclette.node.gate import CLAIMS_REMEMBERED, NodeGate
 from raclette.node.host import FRAME_BYTES_MAX, Parcel
 from raclette.node.node import Node
@@ -41,8 +41,8 @@ def node_sizes(node: Node) -> Iterable[Size]:
     yield Size("mempool.count", pool["pending"] + pool["queued"], pool_limits.count_max)
     yield Size("mempool.bytes", pool["bytes"], pool_limits.bytes_max)
     # Blocks that are being reassembled from their transactions, and the stored frames of gossiped blocks.
-    yield Size("assembly.blocks", len(node.blocks._assemblies), ASSEMBLIES_MAX)
-    yield Size("blocks.public", len(node.blocks._block_frames), PUBLIC_FRAMES_MAX)
+    yield Size("assembly.blocks", len(node.bodies._assemblies), ASSEMBLIES_MAX)
+    yield Size("blocks.public", len(node.consensus_gossip._block_frames), PUBLIC_FRAMES_MAX)
     yield Size("conduct.evidence", len(node.penalties._evidence), EVIDENCE_COUNT_MAX)
     scores = node.penalties._scores
     yield Size("scores.peers", len(scores._records), scores.limits.peers_max)

@@ -57,7 +57,7 @@ VoteBatch = tuple[Gathered, int]
 
 
 class VoteForwarding:
-    """Vote relay as in `node.consensus.vote_relay`. Links never break here, so nodes know all links at once."""
+    """Vote relay as in `node.consensus.bridge`. Links never break here, so nodes know all links at once."""
 
     def __init__(self, ids: Sequence[bytes], graph: Sequence[Sequence[int]]) -> None:
         self._ids = ids

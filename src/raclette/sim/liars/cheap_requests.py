@@ -41,7 +41,7 @@ class CheapRequests(BorderAdversary):
         if isinstance(content, Headers | Bodies):
             return content.request == FLOOD_REQUEST_ID
         # A block's transactions carry no request id. They are the liar's if the inner node awaits none from this peer.
-        unasked = isinstance(self.inner, Node) and not self.inner.blocks.is_owed(event.peer)
+        unasked = isinstance(self.inner, Node) and not self.inner.bodies.is_owed(event.peer)
         return isinstance(content, BlockTransactions) and unasked
 
     def next_message(self, now: int) -> Transmit:

@@ -11,7 +11,7 @@ from raclette.node.sync.queue import State
 
 def leftover_sync_state(node: Node, liars: Container[bytes] = ()) -> dict[str, int]:
     """Return the non-zero sizes by name, ignoring answers that the `liars` (ids of Byzantine peers) still owe."""
-    sync, blocks = node.sync._sync, node.blocks
+    sync = node.sync._sync
     queue = sync._queue  # blocks whose headers are checked, and that are not imported yet
     sizes = {name: size for name, size in sync.stats().items() if name != "peers"}
     sizes |= {
@@ -23,8 +23,8 @@ def leftover_sync_state(node: Node, liars: Container[bytes] = ()) -> dict[str, i
         "queue.decided": queue.decided,  # blocks that are proven to be final
         "ready": len(sync._paused_parents),  # blocks whose children wait for the next batch of imports
         "importing": len(node.sync.importing),
-        "assemblies": len(blocks._assemblies),  # compact blocks that lack transactions
-        "judging": len(blocks.judging),  # gossiped blocks that the engine is validating
+        "assemblies": len(node.bodies._assemblies),  # compact blocks that lack transactions
+        "judging": len(node.consensus_gossip.judging),  # gossiped blocks that the engine is validating
         "requests of peers": sum(abs(peer_state.requests) for peer_state in sync._peers.values()),
         "blocks that the engine requests": node.engine.status().get("fetching", 0),
         "owed": sum(peer_state.owed for peer, peer_state in sync._peers.items() if peer not in liars),
