@@ -112,7 +112,8 @@ def test_leader_that_omits_a_due_idle_block_is_replaced(protocol: str) -> None:
 @pytest.mark.slow
 def test_validator_cut_off_for_many_intervals_starts_no_view_change() -> None:
     """PBFT-57"""
-    apart = idle("pbft", Partition(2 * SECOND, ((0, 1, 3), (2,)), 15 * SECOND), 21, parameters=every(1))
+    no_tenure = every(1, tenure_ms=0)
+    apart = idle("pbft", Partition(2 * SECOND, ((0, 1, 3), (2,)), 15 * SECOND), 21, parameters=no_tenure)
     assert heights(apart) == {20}
     assert all(host.node.engine.status()["view"] == 0 for host in apart.world.hosts)
     assert apart.world.hosts[2].node.engine.status()["active"]
