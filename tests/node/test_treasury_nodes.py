@@ -6,7 +6,6 @@ import pytest
 from cluster import Cluster
 from test_joined_node import join, stop
 
-from raclette.chain.chain import PENDING_LOOKS_MAX
 from raclette.chain.genesis import make_genesis_block
 from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import MempoolLimits
@@ -152,7 +151,7 @@ def test_many_payments_to_a_moved_account_cause_no_view_change():
     town = Town()
     claim = town.due_claim()
     town.relay(False)
-    for ahead in range(PENDING_LOOKS_MAX + 1):
+    for ahead in range(100):
         for index in (1, 2):
             town.submit(index, town.sign(TREASURER, OLD.address, ahead, value=1))
     town.commit(claim)

@@ -9,16 +9,18 @@ The caller passes the parent's state in two forms: a `layer` for reading values,
 next state root. Both are in-memory changes on top of the *base*, the block whose state is on disk.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from fractions import Fraction
 from functools import partial
 from typing import Protocol
 
 from raclette.chain.block import Block
 from raclette.chain.header import EMPTY_UNCLES_HASH, EXTRA_DATA_BYTES_MAX, Header
 from raclette.chain.last_stake import LAST_STAKE, ending_transaction, has_stake
-from raclette.chain.ledger import BlockContext, Executed, Ledger, Transaction, optional_members
+from raclette.chain.ledger import BlockContext, Executed, Execution, Ledger, Transaction, optional_members
 from raclette.chain.limits import ChainLimits
+from raclette.chain.mempool_lanes import lane_key
 from raclette.chain.next_block_fees import terms_after
 from raclette.chain.receipt import bloom_of_receipts
 from raclette.chain.rewards import Reward, own_part, pay_others
@@ -75,6 +77,34 @@ class Outcome:
     reward: Reward
 
 
+class _Candidates:
+    """A block's candidates, which can be read again without some of them and without their senders' later nonces."""
+
+    def __init__(self, candidates: Iterable[Transaction]) -> None:
+        self._unread = iter(candidates)
+        self._read: list[Transaction] = []
+        self._blocked_lanes: set[bytes] = set()
+        self.is_exhausted = False
+
+    def __iter__(self) -> Iterator[Transaction]:
+        yield from self._read
+        for transaction in self._unread:
+            if not self._blocked_lanes or lane_key(transaction) not in self._blocked_lanes:
+                self._read.append(transaction)
+                yield transaction
+        self.is_exhausted = True
+
+    def unused(self, included: Sequence[Transaction]) -> list[Transaction]:
+        """Return those that were read and not included, except the last, which may only have found the block full."""
+        hashes = {transaction.hash for transaction in included}
+        return [transaction for transaction in self._read[:-1] if transaction.hash not in hashes]
+
+    def leave_out(self, unused: Sequence[Transaction]) -> None:
+        hashes = {transaction.hash for transaction in unused}
+        self._read = [transaction for transaction in self._read if transaction.hash not in hashes]
+        self._blocked_lanes.update(map(lane_key, unused))
+
+
 class Executor:
     """Runs a block's transactions on its parent's state and computes the roots. It writes nothing to the store."""
 
@@ -115,12 +145,7 @@ class Executor:
             # Every replica builds an ordered block itself, so the ledger must omit nothing by a local policy.
             is_ordered=draft.transactions is not None,
         )
-        # The journal collects the block's writes. Without `strict`, the ledger skips invalid transactions.
-        journal = StateJournal(layer)
-        result = self._ledger.execute(
-            context, self.within_limits(candidates, draft.transactions_max), journal, strict=False
-        )
-        refused = result.refused
+        journal, result, refused = self._execute_candidates(context, candidates, draft.transactions_max, layer)
         # Find a transaction that removes the last stake, and execute the block again without it.
         while keeps_stake and not has_stake(self._ledger, journal):
             if (culprit := ending_transaction(self._ledger, context, layer, result.included)) is None:
@@ -157,13 +182,44 @@ class Executor:
         block = Block.with_hashes(header, raws, tuple(transaction.hash for transaction in result.included))
         return Outcome(block, executed, changes, new_trie, reward), refused
 
+    def _execute_candidates(
+        self, context: BlockContext, candidates: Iterable[Transaction], wanted: int, layer: StateLayer
+    ) -> tuple[StateJournal, Execution, list[tuple[Transaction, str]]]:
+        """Execute a block's worth of candidates; return its writes, its result, and the refused ones with reasons.
+
+        A candidate that the ledger leaves out pays nothing, so it must keep no other out (RELAY-15 in spec/relay.md).
+        If such candidates have taken more room than the included ones, the block is executed again without them. That
+        ends once the rounds together have used a block's gas, or a client could have one heavy call repeated for free.
+        """
+        source, refused, gas_used = _Candidates(candidates), [], 0
+        while True:
+            # The journal collects the block's writes. Without `strict`, the ledger skips invalid transactions.
+            journal = StateJournal(layer)
+            result = self._ledger.execute(context, self.within_limits(source, wanted), journal, strict=False)
+            refused += result.refused
+            gas_used += result.gas_used
+            # An ordered block must come out as in every other release.
+            if context.is_ordered or source.is_exhausted or gas_used >= context.gas_limit:
+                return journal, result, refused
+            unused = source.unused(result.included)
+            if not unused or self._room_of(unused, wanted) <= self._room_of(result.included, wanted):
+                return journal, result, refused
+            source.leave_out(unused)
+
+    def _room_of(self, transactions: Sequence[Transaction], wanted: int) -> Fraction:
+        """Return the part of a block that the transactions take, by count or by bytes, whichever is more."""
+        size = sum(len(transaction.raw) for transaction in transactions)
+        return max(Fraction(len(transactions), self._count_max(wanted)), Fraction(size, self._limits.bytes_max))
+
+    def _count_max(self, wanted: int) -> int:
+        return min(wanted or self._limits.transactions_max, self._limits.transactions_max)
+
     def within_limits(self, candidates: Iterable[Transaction], wanted: int) -> Iterator[Transaction]:
         """Yield the longest prefix of `candidates` within the block limits, and at most `wanted` (0: no extra limit).
 
         Candidates that the ledger then rejects count against the limits too.
         """
-        count_max = min(wanted or self._limits.transactions_max, self._limits.transactions_max)
-        size = 0
+        count_max, size = self._count_max(wanted), 0
         for count, transaction in enumerate(candidates):
             size += len(transaction.raw)
             if count == count_max or size > self._limits.bytes_max:

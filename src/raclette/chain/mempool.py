@@ -492,6 +492,18 @@ class Mempool:
         if old is not None:
             self._check_price_bump(transaction, fee, old)
             cost, count, size = cost - old.cost, count - 1, size - old.transaction.size
+        size += len(transaction.raw)
+        displaced: list[Entry] = []
+        # Only the lane's first missing nonce displaces queued entries, highest nonce first. They cannot execute without
+        # it, so they must reserve neither room nor funds against it.
+        if lane is not None and nonce == gap_nonce:
+            # Stop at the pending entries, or as soon as the new transaction fits into the sender's limits and funds.
+            for later in reversed(lane.nonces):
+                has_room = count < self.limits.sender_count_max and size <= self.limits.sender_bytes_max
+                if later < nonce or (has_room and cost + standing.cost <= standing.funds):
+                    break
+                displaced.append(entry := lane.entries[later])
+                cost, count, size = cost - entry.cost, count - 1, size - entry.transaction.size
         if cost + standing.cost > standing.funds:
             detail = (
                 "insufficient funds for gas * price + value: "
@@ -499,16 +511,6 @@ class Mempool:
                 f"overshot {cost + standing.cost - standing.funds}"
             )
             raise Refused("insufficient-funds", detail)
-        size += len(transaction.raw)
-        displaced: list[Entry] = []
-        # Only the lane's first missing nonce displaces queued entries, highest nonce first.
-        if lane is not None and nonce == gap_nonce:
-            # Stop at the pending entries, or as soon as the new transaction fits into the sender's limits.
-            for later in reversed(lane.nonces):
-                if later < nonce or (count < self.limits.sender_count_max and size <= self.limits.sender_bytes_max):
-                    break
-                displaced.append(lane.entries[later])
-                count, size = count - 1, size - lane.entries[later].transaction.size
         self._check_sender_limits(count, size)
         return old, displaced
 
@@ -551,7 +553,8 @@ class Mempool:
     def _check_price_bump(self, transaction: Transaction, fee: int, old: Entry) -> None:
         """Require a higher price, and `price_bump` percent more of either that price, or both tip and fee cap."""
         percent, new, previous = 100 + self.limits.price_bump, transaction.detail, old.transaction.detail
-        is_enough = fee * 100 >= old.fee * percent
+        # One that is below the base fee cannot execute, so it must not keep out one that can.
+        is_enough = fee * 100 >= old.fee * percent or old.fee < self._base_fee <= fee
         if isinstance(new, EthereumTransaction) and isinstance(previous, EthereumTransaction):
             # geth's rule, with its rounding. The sender cannot raise the base fee, which is a part of the price.
             bids = ((new.max_priority_fee, previous.max_priority_fee), (new.max_fee, previous.max_fee))

@@ -290,6 +290,12 @@ def awaited_leaders(engine: Engine) -> tuple[bytes, ...] | None:
     return None if leaders is None else tuple(leaders())
 
 
+def carried_block(engine: Engine, block_hash: bytes) -> Block | None:
+    """Call the engine's `carried`; None if it has none. Faster than `optional_members`, for each proposal."""
+    carried = getattr(engine, "carried", None)
+    return None if carried is None else carried(block_hash)
+
+
 def payments_of(engine: Engine) -> Callable[[Header], Reward] | None:
     """Return `optional_members(engine).payments` without looking up the other members: each block needs it."""
     return getattr(engine, "payments", None)

@@ -22,7 +22,7 @@ class Story:
 
     def arrive(self, ref: Ref, *parents: Ref) -> list[Ref]:
         """Add a vertex; return those that then enter the graph."""
-        vertex: Any = SimpleNamespace(parents=parents)
+        vertex: Any = SimpleNamespace(parents=parents, header=SimpleNamespace(hash=ref.digest))
         ready = []
         for one, whole in self.arrivals.add(ref, vertex):
             self.graph.add(one, whole)

@@ -35,7 +35,6 @@ from raclette.node.host import Lane
 from raclette.node.outbound import Outbound
 from raclette.node.peers.links import Links
 from raclette.primitives.hashing import keccak256
-from raclette.primitives.marks import mark
 from raclette.primitives.units import KIBIBYTE, SECOND
 
 # The budget of relayed bytes refills with time and with each final block, and so keeps up with any honest votes.
@@ -115,7 +114,6 @@ class Bridge:
         for source, early in list(self._early.items()):
             for outgoing in list(early):
                 if outgoing.header is not None and self._is_accepted(outgoing.header):
-                    mark("early-proposal-relayed")
                     self._relay(outgoing)
                 elif self._out.now < outgoing.arrived_at + REPEAT_AFTER:  # later, its author's repetition serves
                     continue

@@ -8,7 +8,7 @@ from typing import Protocol
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain
 from raclette.chain.compact import encode_short_ids
-from raclette.engine.contract import Engine
+from raclette.engine.contract import Engine, carried_block
 from raclette.engine.events import Event
 from raclette.engine.message import Message, carries_block
 from raclette.node.wire import encode_engine
@@ -38,5 +38,4 @@ def frame_of(engine: Engine, message: Message, *, public: bool) -> bytes:
 
 def accepted_block(engine: Engine, chain: Chain, block_hash: bytes) -> Block | None:
     """Return a block that the engine has accepted: from the chain, or from its optional method `carried`."""
-    block, carried = chain.block(block_hash), getattr(engine, "carried", None)
-    return carried(block_hash) if block is None and carried is not None else block
+    return chain.block(block_hash) or carried_block(engine, block_hash)

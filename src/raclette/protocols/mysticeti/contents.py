@@ -36,7 +36,14 @@ def parents(core: "MysticetiEngine", previous_round: int) -> tuple[Ref, ...]:
 def transactions(core: "MysticetiEngine", round: int) -> tuple[bytes, ...]:
     """Return the waiting transactions of the accounts assigned to this replica in `round` (MYS-12)."""
     size, turn = core.committee.size, round // ROUNDS_PER_TURN
-    bodies = (*(vertex.block for vertex in core.pending_vertices.values()), *_just_finalised(core))
+    # Any author could list all transactions in vertices that come too late to be ordered. So only our own vertices
+    # reserve theirs, and those of our accounts' previous proposer in its turn.
+    reserving = (
+        vertex.block
+        for ref, vertex in core.pending_vertices.items()
+        if ref.author == core.me or ((ref.author + 1) % size == core.me and ref.round // ROUNDS_PER_TURN == turn - 1)
+    )
+    bodies = (*reserving, *_just_finalised(core))
     proposed = frozenset(tx_hash for body in bodies if body is not None for tx_hash in body.transaction_hashes)
 
     def is_ours(account: bytes) -> bool:
