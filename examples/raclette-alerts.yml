@@ -200,6 +200,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees two processes with one validator's key"
           description: "See `raclette docs health-rules#health-states`."
+      - alert: RacletteFaultyValidator
+        expr: raclette_condition{name="faulty-validator"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} gets a flood or wrong data from a validator"
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteSilentValidator
         expr: raclette_condition{name="silent-validator"} == 1
         for: 5m

@@ -17,6 +17,7 @@ from raclette.chain.genesis import Genesis
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.live.frame_checks import FrameScheduler
 from raclette.live.frame_opening import CLAIMS_PER_SLICE, Faulty, FrameOpener
+from raclette.live.peer_load import Load
 from raclette.live.time_shares import LEAD_SECONDS, TimeShares
 from raclette.node import decode_cache, wire
 from raclette.node.decode_cache import DecodeMemo
@@ -56,16 +57,19 @@ def test_flooding_validator_gets_no_more_time_than_an_honest_one(flood, threads)
         await linked(victim, flooder, honest)
         scheduler, spent = victim.host.scheduler, []
 
+        def used(peer):
+            return scheduler.cpu_seconds().get(peer.id, Load()).total
+
         def react(event):
             if isinstance(event, Delivered) and event.peer == honest.id:
-                spent.append((scheduler.cpu_seconds(honest.id), scheduler.cpu_seconds(flooder.id)))
+                spent.append((used(honest), used(flooder)))
             return ()
 
         victim.node.react = react
         count = 1_500_000 // int(flood.partition(b":")[2])
         for number in range(count):
             flooder.say(victim, Lane(number % len(Lane)), flood)
-        await until(lambda: scheduler.cpu_seconds(flooder.id), "the flood")
+        await until(lambda: used(flooder), "the flood")
         for _ in range(500):
             honest.say(victim, Lane.CONSENSUS, b"vote:200")
         await until(lambda: len(spent) == 500, "the honest votes")

@@ -33,6 +33,7 @@ ON_USE = (
     "deploy/windows_limits.py",
     "explorer/",
     "live/faucet/coin_payments.py",
+    "live/metrics.py",
     "live/miner/",
     "live/preflight.py",
     "primitives/key_import.py",
@@ -90,6 +91,8 @@ def stated(pattern: str) -> list[int]:
 def test_validator_loads_the_listed_modules_and_rpc_adds_no_ledger(tmp_path, monkeypatch):
     network = LocalNetwork(NetworkPlan(tmp_path, nodes=2, protocol="pbft", ledger="bank", accounts=2))
     with_rpc, validator = network.nodes
+    settings = tmp_path / validator.name / "node.toml"
+    settings.write_text(re.sub(r"\[metrics]\nlisten = .*\n", "", settings.read_text()))
 
     async def pay():
         """Execute a transfer, which needs the votes of both nodes."""
@@ -114,7 +117,7 @@ def test_validator_loads_the_listed_modules_and_rpc_adds_no_ledger(tmp_path, mon
 
     added = loaded_by(with_rpc) - LISTED
     assert {file for file in added if file.startswith(("ledgers/", "protocols/"))} == FORMATS_OF_RPC
-    assert stated(r"RPC adds ([\d,]+) lines") == [pytest.approx(lines_of(added), abs=ROUNDING)]
+    assert stated(r"RPC adds ([\d,]+) lines") == [pytest.approx(lines_of(added - {"live/metrics.py"}), abs=ROUNDING)]
 
 
 @pytest.mark.slow

@@ -100,7 +100,8 @@ def test_each_ration_ends_in_time_although_the_faults_went_on(reason):
     cluster = Cluster().start()
     for _ in range(3):
         blame(cluster, 1, reason)
-        assert cluster.node(0).penalties.rations.reasons == {key(cluster, 1): reason}
+        assert key(cluster, 1) in cluster.node(0).penalties.rations
+        assert cluster.node(0).view.facts().wrongdoers == ({} if reason == "flood" else {key(cluster, 1): reason})
         cluster.sleep(ScoreLimits().ban_first)
         blame(cluster, 1, reason, times=1)
         assert key(cluster, 1) not in cluster.node(0).penalties.rations

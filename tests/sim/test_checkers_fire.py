@@ -365,7 +365,7 @@ def test_an_honest_node_that_is_banned_by_another_is_found() -> None:
     world.run_until(SECOND)
     node = world.hosts[0].node
     assert isinstance(node, Node)
-    node.penalties.fault(world.hosts[2].node_id, "equivocation")
+    node.penalties.fault(world.hosts[2].node_id, "equivocation", proven=True)
     checker = next(checker for checker in simulation.checkers if isinstance(checker, NoHonestBan))
     checker.look(world)
     world.run_until(2 * SECOND)

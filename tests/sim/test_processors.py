@@ -130,7 +130,7 @@ def test_node_that_bans_peers_after_its_own_standstill_is_found() -> None:
     assert simulate(config).agreed
     with find_mutant("pbft", "R2").plant():
         found = simulate(config).violations
-    assert {(each["checker"], each["detail"][:13]) for each in found[:3]} == {("no-honest-ban", "banned by n03")}
+    assert {(each["checker"], each["detail"][:15]) for each in found[:3]} == {("no-honest-ban", "rationed by n03")}
 
 
 def read_config(text: str) -> SimConfig:

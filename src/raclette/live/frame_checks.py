@@ -35,6 +35,7 @@ from typing import NamedTuple, Protocol
 
 from raclette.live.frame_opening import Faulty, FrameOpener, Opened, Opening
 from raclette.live.peer_budget import BudgetLimits, PeerBudget
+from raclette.live.peer_load import Load
 from raclette.live.signature_process import SignatureProcess
 from raclette.live.slow_checks import SlowChecks
 from raclette.live.time_shares import TimeShares
@@ -89,6 +90,7 @@ class _Backlog:
     size: int = 0  # bytes in the lanes' `frames`
     count: int = 0  # frames in `lanes` or being processed
     seconds: float = 0.0  # the CPU time of its frames since it has connected
+    credited_s: float = 0.0  # the part of it that a credit has covered
     paused: bool = False  # the transport does not read from the peer
     gone: bool = False  # the peer has disconnected
     in_background: bool = False  # the background serves all its lanes, and no job is started for it
@@ -236,10 +238,9 @@ class FrameScheduler:
         """Return the peers with queued frames."""
         return frozenset(peer for peer, backlog in self._backlogs.items() if backlog.count)
 
-    def cpu_seconds(self, peer: bytes) -> float:
-        """Return the CPU time of opening and handling the peer's frames, since it has connected."""
-        backlog = self._backlogs.get(peer)
-        return 0.0 if backlog is None else backlog.seconds
+    def cpu_seconds(self) -> dict[bytes, Load]:
+        """Return the time of opening and handling each peer's frames, since it has connected."""
+        return {peer: Load(one.seconds, one.seconds - one.credited_s) for peer, one in self._backlogs.items()}
 
     def close(self) -> None:
         """Discard all frames and stop the threads and the signature process."""
@@ -426,6 +427,7 @@ class FrameScheduler:
                 credit_s += self._deliver(backlog.peer, item)
         seconds = time.thread_time() - started
         self._charge_share(backlog, seconds)
+        backlog.credited_s += min(credit_s, earlier_s + seconds)
         if backlog.network:
             self._charge_network(backlog, earlier_s + seconds - credit_s)
 

@@ -27,6 +27,7 @@ from typing import TYPE_CHECKING, Any
 from raclette.live.database_stamp import Stamper
 from raclette.live.folder_metadata import FolderMetadata, read_metadata, write_metadata
 from raclette.live.logs import Logger
+from raclette.live.peer_load import PeerLoads
 from raclette.live.transport.controls import DETAIL_CHARS_MAX, printable
 from raclette.live.transport.tls_transport import TlsTransport
 from raclette.node.health.condition_rules import RULES, explain_isolation, is_late_only_by_own_clock
@@ -79,6 +80,7 @@ class HealthMonitor:
         self.conditions = Conditions(RULES)
         self.facts = Facts()  # its `now` is the time (ns) of the snapshot, and 0 before the first one
         self._chain_lag = LagWatch()  # how far the node is behind the chain; unrelated to the event loop's lag
+        self.peer_loads = PeerLoads()
         self._stalled_ns = 0  # total stall time of the event loop
         # Set by the host whenever a link ends: the transport's reason, such as "lost". Empty until then.
         self.disconnect_reason = ""
@@ -157,6 +159,7 @@ class HealthMonitor:
 
     def _run_checks(self, now: int) -> None:
         """Gather facts, update conditions, and do the periodic writes."""
+        self.peer_loads.sample((now - self.facts.now) / SECOND, self._host.scheduler.cpu_seconds())
         before, self.facts = self.facts, self._gather(now)
         if before.now:  # the first snapshot has none to compare with
             self._count_view_changes(before.turn, self.facts.turn)
@@ -258,6 +261,13 @@ class HealthMonitor:
                 queued_bytes=sum(sum(link.queued_bytes) for link in host.transport.links()),
                 cut_links=host.transport.counters.links_lost["not-reading"],
             )
+        shares = self.peer_loads.shares
+        floods = {
+            peer: percent
+            for peer in facts.voters
+            if peer in shares and (percent := int(100 * shares[peer].unexplained))
+        }
+        facts = replace(facts, flood_percent=floods)
         unreached = None if facts.peers else self._unreached()
         # A node without any link misses at least the peers that its tracker lists.
         missing = max(self._count_missing(facts, obstacles), 0 if unreached is None else unreached.listed)
@@ -343,9 +353,10 @@ class HealthMonitor:
         hellos = (link.hello for link in self._host.transport.links())
         known = self._names | {hello.node_id: hello.name for hello in hellos if hello.name}
         self._names = {peer: known[peer] for peer in (*facts.voters, *facts.unlinked, *forked) if peer in known}
-        # A forked peer's label includes its id, since any peer can take a validator's name.
-        names = {peer: f"{peer.hex()[:ID_DIGITS]} ({known[peer]})" for peer in forked if peer in known}
-        names |= {peer: self._names[peer] for peer in (*facts.cloned, *facts.busy_links) if peer in self._names}
+        names = {peer: self._names[peer] for peer in (*facts.cloned, *facts.busy_links) if peer in self._names}
+        # A forked or faulty peer's label includes its id, since any peer can take a validator's name.
+        suspects = (*forked, *facts.flood_percent, *facts.wrongdoers)
+        names |= {peer: f"{peer.hex()[:ID_DIGITS]} ({known[peer]})" for peer in suspects if peer in known}
         for peer in (*facts.unlinked, *facts.silent):
             why = "does not sign" if peer in facts.silent else _as_text(obstacles.get(peer, ""))
             names[peer] = self._names.get(peer, peer.hex()[:ID_DIGITS]) + (f" ({why})" if why else "")

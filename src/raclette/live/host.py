@@ -618,7 +618,8 @@ class LiveHost:
             self._useful_frames[peer] = self._useful_frames.pop(peer, 0) + 1
             if len(self._useful_frames) > RATED_PEERS_MAX:
                 del self._useful_frames[next(iter(self._useful_frames))]
-        return credit_s
+        # A validator has no budget, so its credit only keeps the health checks from taking it for a flooder.
+        return math.inf if after.explained > before.explained and self.is_validator(peer) else credit_s
 
     # -- ValuesPeers: what the transport asks about peers
 

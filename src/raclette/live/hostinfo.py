@@ -5,6 +5,7 @@ The host is the part of a node's process that does all I/O (`host.LiveHost`). A 
 
 from typing import TYPE_CHECKING, Any
 
+from raclette.live.peer_load import Load, PeerLoads
 from raclette.live.server_copies import describe_backup
 from raclette.live.transport.contract import LinkStatus
 from raclette.node.view import NodeView
@@ -34,7 +35,7 @@ def describe(host: "LiveHost", view: NodeView | None = None) -> dict[str, Any]:
         "gate_backlog": host.scheduler.backlog_frames,  # received frames that await verification
         "syncs": host.effects.syncs,  # completed fsyncs
         "flushes": host.effects.flushes,  # requests for an fsync, of which several can share one
-        "links": [describe_link(link) for link in host.transport.links()],
+        "links": [describe_link(link, host.watch.peer_loads) for link in host.transport.links()],
         "faucet": host.faucet.info() if host.faucet is not None else None,
         "tracker": host.tracker_handler.info() if host.tracker_handler is not None else None,
         "indexed_to": host.index.reached if host.index is not None else None,  # the last block indexed by account
@@ -42,7 +43,7 @@ def describe(host: "LiveHost", view: NodeView | None = None) -> dict[str, Any]:
     }
 
 
-def describe_link(link: LinkStatus) -> dict[str, Any]:
+def describe_link(link: LinkStatus, loads: PeerLoads) -> dict[str, Any]:
     """Return a link's status, JSON-able."""
     return {
         # `hello` is the peer's description of itself, of which only the node id is proven.
@@ -56,4 +57,7 @@ def describe_link(link: LinkStatus) -> dict[str, Any]:
         "round_trip_us": link.round_trip // 1000,
         "queued_bytes": list(link.queued_bytes),  # for each send queue: consensus, blocks, transactions
         "dropped": link.dropped,  # frames discarded because a send queue was full
+        "bytes_received": link.bytes_received,
+        "bytes_sent": link.bytes_sent,
+        "cpu_percent": round(100 * loads.shares.get(link.hello.node_id, Load()).total, 1),  # of one core, lately
     }

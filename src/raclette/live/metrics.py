@@ -27,6 +27,7 @@ from prometheus_client.registry import Collector
 
 from raclette.live.addresses import network_of
 from raclette.live.host import LiveHost
+from raclette.live.peer_load import Load
 from raclette.live.server_copies import last_copy_time
 from raclette.live.sockets import bind
 from raclette.live.tracker.service import TrackerHost
@@ -63,6 +64,7 @@ class HostCollector(Collector):
         """Yield all metrics of the host."""
         yield from self._traffic_metrics()
         yield from _link_metrics(self._transport)
+        yield from self._peer_metrics()
         yield from self._process_metrics()
         yield from self._health_metrics()
         yield from _table_metrics(self._host.storage()["tables"])
@@ -85,6 +87,17 @@ class HostCollector(Collector):
         for (lane, kind), count in sorted(counters.frames_dropped.items()):
             dropped.add_metric([lane, kind], count)
         yield from (frames, size, dropped, _fault_metric(self._host.faults))
+
+    def _peer_metrics(self) -> Iterator[Metric]:
+        labels, seconds = ["peer", "direction"], self._host.scheduler.cpu_seconds()
+        size = CounterMetricFamily("raclette_peer_bytes", "Bytes on the link to each peer", labels=labels)
+        cpu = CounterMetricFamily("raclette_peer_cpu_seconds", "CPU time of each peer's frames", labels=["peer"])
+        for link in self._transport.links():
+            peer = link.hello.node_id
+            size.add_metric([f"0x{peer.hex()}", "in"], link.bytes_received)
+            size.add_metric([f"0x{peer.hex()}", "out"], link.bytes_sent)
+            cpu.add_metric([f"0x{peer.hex()}"], seconds.get(peer, Load()).total)
+        yield from (size, cpu)
 
     def _process_metrics(self) -> Iterator[Metric]:
         host = self._host

@@ -19,7 +19,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from cryptography.hazmat.primitives.asymmetric.ec import ECDSA
 from cryptography.hazmat.primitives.hashes import SHA256
@@ -40,7 +40,6 @@ from raclette.live.host import HostSettings, LiveHost, stop_and_flush
 from raclette.live.indexing import Indexing
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.logs import Logger
-from raclette.live.metrics import MetricsServer, make_registry
 from raclette.live.open_database import chain_identity, load_genesis, open_database, read_genesis
 from raclette.live.resets import follow_resets
 from raclette.live.sealing import SearcherFactory
@@ -73,6 +72,9 @@ from raclette.store.contract import Store
 from raclette.store.rocks import RocksStore
 from raclette.system.processes import CAN_PASS_SOCKETS
 from raclette.system.usage import usable_cores
+
+if TYPE_CHECKING:
+    from raclette.live.metrics import MetricsServer
 
 _log = Logger("process")
 
@@ -317,8 +319,12 @@ async def prepare_process(
         if config.faucet.key_file is not None:
             key = load_account_key(config.faucet.key_file, config.faucet.passphrase_file)
             host.faucet = Faucet(host, key, GrantBook(store), config.faucet.limits())
-        metrics = MetricsServer.of(make_registry(host, transport, node.view), host)
-        cleanup.push_async_callback(metrics.stop)
+        metrics = None
+        if config.metrics.listen:
+            from raclette.live.metrics import MetricsServer, make_registry
+
+            metrics = MetricsServer.of(make_registry(host, transport, node.view), host)
+            cleanup.push_async_callback(metrics.stop)
         indexing = Indexing(host)  # the background work for `host.index`, if there is one
         cleanup.push_async_callback(indexing.stop)
         # The finder exchanges addresses with other validators, so that they can all link with each other.
@@ -364,14 +370,16 @@ async def prepare_process(
         yield PreparedProcess(process, partial(_start, process, metrics, finder, indexing))
 
 
-async def _start(process: NodeProcess, metrics: MetricsServer, finder: ValidatorAddresses, indexing: Indexing) -> None:
+async def _start(
+    process: NodeProcess, metrics: "MetricsServer | None", finder: ValidatorAddresses, indexing: Indexing
+) -> None:
     """Listen and dial. Checks belong in `prepare_process`; only a port that was taken since then fails here."""
     config, node, transport = process.config, process.node, process.transport
     await process.host.start()
     # A renewal has moved this validator to another machine. Peers keep one link per key, so leave it to that one.
     if node.record.silence.is_replaced:
         await transport.stop()
-    if config.metrics.listen:
+    if metrics is not None:
         await metrics.start(*parse_host_port(config.metrics.listen), awaits_address=True)
     finder.start()
     indexing.start()
@@ -436,6 +444,8 @@ async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
         )
         transport.admission = tracker_admission(database.genesis, {*map(parse_node_id, config.network.allow)})
         host = TrackerHost(machine, transport, store)
+        from raclette.live.metrics import MetricsServer
+
         metrics = MetricsServer.of_tracker(host, transport)
         try:
             await host.start()

@@ -258,10 +258,14 @@ class DefersVotes(Protocol):
 
 
 class Gains(NamedTuple):
-    """Counts of peers' useful input since the start: new `transactions`, and `answers` with new headers or bodies."""
+    """Counts of peers' useful input since the start: new `transactions`, and `answers` with new headers or bodies.
+
+    `explained` also rises with each frame that is no sign of a flood, even if it brings nothing (`live.peer_load`).
+    """
 
     transactions: int
     answers: int
+    explained: int = 0
 
 
 @runtime_checkable

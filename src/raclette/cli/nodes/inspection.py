@@ -19,6 +19,7 @@ from time import time
 from typing import Annotated, Any
 
 import typer
+from rich import filesize
 from rich.text import Text
 
 from raclette.cli.commands import examples, takes_numbers
@@ -261,7 +262,11 @@ def _consensus_summary(consensus: dict[str, Any]) -> dict[str, Any]:
 @examples("raclette chain peers", "raclette chain peers --rpc http://127.0.0.1:8546 --json")
 @one_line_errors
 def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json, wallet: Folder = None) -> None:
-    """List a node's peers with their version, address, round-trip time and the account that each gave the tracker."""
+    """List a node's peers with their version, address, round-trip time, load and account at the tracker.
+
+    The load is the bytes received and sent since the link began, and the share of one core that the peer's messages
+    have taken at this node in about the last ten seconds.
+    """
     peer_list = at_node(rpc, _fetch_peers)
     if json:
         print_json(peer_list)
@@ -276,6 +281,7 @@ def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json, wallet: Folder = None) -> N
             short(peer["nodeId"]),
             peer["address"] or "",
             f"{peer['roundTripUs'] / 1000:.1f} ms" if peer["roundTripUs"] else "",
+            *_load_cells(peer),
             peer["height"],
             peer.get("first") or "",  # the oldest block that a pruning peer still has
             peer["score"],
@@ -284,18 +290,26 @@ def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json, wallet: Folder = None) -> N
         )
         for peer in sorted(peer_list, key=lambda peer: (peer["name"] or "", peer["nodeId"]))
     ]
-    headings = ("name", "node id", "address", "round trip", "height", "pruned below", "score", "validator", "account")
+    numbers = ("round trip", "in", "out", "CPU", "height", "pruned below", "score")
+    headings = ("name", "node id", "address", *numbers, "validator", "account")
     used_columns = [column for column in range(len(headings)) if any(row[column] != "" for row in rows)]
     shown = [tuple(row[column] for column in used_columns) for row in rows]
     print_table(
         "",
         [headings[column] for column in used_columns],
         shown,
-        numbers=("round trip", "height", "pruned below", "score"),
+        numbers=numbers,
     )
     for version in sorted({peer["version"] for peer in peer_list} - {None}):
         names = [peer["name"] or short(peer["nodeId"]) for peer in peer_list if peer["version"] == version]
         remark("version", f"{version}: {'all peers' if len(names) == len(peer_list) else ', '.join(names)}", "bold")
+
+
+def _load_cells(peer: dict[str, Any]) -> tuple[str, str, str]:
+    """Return a peer's bytes in both directions and its share of time; nothing if the node does not report them."""
+    if peer["cpuPercent"] is None:
+        return "", "", ""
+    return filesize.decimal(peer["bytesReceived"]), filesize.decimal(peer["bytesSent"]), f"{peer['cpuPercent']:.0f} %"
 
 
 async def _shown_accounts(client: RpcClient, wallet: Wallet, peer_list: list[dict[str, Any]]) -> dict[str, str]:
@@ -327,7 +341,7 @@ def _peer_address(record: Mapping[str, Any], link_address: str | None) -> str | 
 
 
 async def _fetch_peers(client: RpcClient) -> list[dict[str, Any]]:
-    """Return `raclette_peers` plus `version`, `address` (see `_peer_address`), `roundTripUs` and `account`.
+    """Return `raclette_peers` plus `version`, `address` (see `_peer_address`), `roundTripUs`, `account` and the load.
 
     Unknown values are None. A node of the first release does not know its peers' versions, and up to 0.20
     `raclette_peers` has the name that a peer wanted, even if the tracker lists it under another.
@@ -342,6 +356,8 @@ async def _fetch_peers(client: RpcClient) -> list[dict[str, Any]]:
         link, record = links.get(peer["nodeId"], {}), tracked.get(peer["nodeId"], {})
         address = _peer_address(record, link.get("address"))
         about = {"address": address, "roundTripUs": link.get("round_trip_us"), "account": accounts.get(peer["nodeId"])}
+        about |= {"bytesReceived": link.get("bytes_received"), "bytesSent": link.get("bytes_sent")}
+        about |= {"cpuPercent": link.get("cpu_percent")}
         peer_list.append(peer | about | {"name": record.get("name", peer["name"]), "version": link.get("version")})
     return peer_list
 

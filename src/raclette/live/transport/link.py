@@ -140,6 +140,7 @@ class Link(asyncio.Protocol):
         self._refilled_at = 0.0
         # Bytes that came and are not charged to the peer's network yet.
         self._uncharged_bytes = 0
+        self.bytes_received = self.bytes_sent = 0  # the latter without control frames
         # The token buckets of `_charge`, which were last refilled at `_refilled_at`.
         self._byte_tokens = float(owner.limits.inbound_bytes_per_second)
         self._frame_tokens = float(owner.limits.inbound_frames_per_second)
@@ -205,6 +206,7 @@ class Link(asyncio.Protocol):
         if self.is_closed:
             return
         self.received_at = self._loop.time()
+        self.bytes_received += len(data)
         if self._reader.is_inside_frame:
             self._count_progress(self._frame_began, len(data))
         # `frame_cost` counts the completed frames for the rate limit, with a surcharge for unknown kinds.
@@ -503,6 +505,7 @@ class Link(asyncio.Protocol):
                 return
             # An empty slice would keep the whole buffer alive, hence the fresh view.
             self._unsent = data[WRITE_BYTES:] or memoryview(b"")
+            self.bytes_sent += min(len(data), WRITE_BYTES)
             self._transport.write(data[:WRITE_BYTES])
         self._schedule_pump()
 

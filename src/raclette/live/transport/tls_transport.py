@@ -255,6 +255,8 @@ class TlsTransport:
                 round_trip=link.round_trip_ns,
                 queued_bytes=tuple(link.lanes.queued_bytes),
                 dropped=sum(link.lanes.dropped),
+                bytes_received=link.bytes_received,
+                bytes_sent=link.bytes_sent,
             )
             for link in self._links.values()
             if link.hello is not None

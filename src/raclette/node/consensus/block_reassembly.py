@@ -188,6 +188,11 @@ class Assemblies:
         # If the timer has fired (`waits`) and yet nothing was requested, the block is in stage 2.
         return any(peer in moving for peer in pending.asked) if pending.attempts else pending.waits > 0
 
+    def is_relayed_by(self, peer: bytes, block_hash: bytes) -> bool:
+        """Return whether the block waits here, with a message that the peer has sent but not signed."""
+        waiting = self._pending[block_hash].waiting if block_hash in self._pending else ()
+        return any(one.peer == peer != author_of(one.message) for one in waiting)
+
     def add(self, waiting: Waiting, reassembly: Reassembly) -> Step:
         """Queue a message whose block is missing.
 

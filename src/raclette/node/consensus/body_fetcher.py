@@ -82,6 +82,7 @@ class BodyFetcher:
         self.assembled: OrderedDict[bytes, Block] = OrderedDict()
         # Whether a block was completed since sync last looked at `assembled`. Sync's handler resets it.
         self.has_assembled = False
+        self.relayed = 0  # received answers for a block that their sender has not signed
         self._chain_bytes = 0  # of the transactions that the chain has included since the start
         self._listed = ByteBudgets(lambda: out.now * LISTED_BYTES_PER_SECOND // SECOND + self._chain_bytes)
 
@@ -159,6 +160,7 @@ class BodyFetcher:
         if not self.is_owed(peer):
             raise PeerFault("unasked-answer", f"transactions of block {answer.block_hash.hex()[:16]}")
         self.settle(peer)
+        self.relayed += self._assemblies.is_relayed_by(peer, answer.block_hash)
         # An author may list the same transactions in each round, and they must not be fetched for each.
         self.keep_included([transaction for _, transaction in answer.transactions])
         try:

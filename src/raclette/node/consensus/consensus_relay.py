@@ -45,6 +45,7 @@ class ConsensusRelay:
         """`port` holds the engine and its queue. `fetch(peer, block_hash)` asks sync for a block and its ancestors."""
         self._port, self._chain, self._out = port, chain, out
         self._gossip, self._bodies, self._fetch = gossip, bodies, fetch
+        self.relayed = 0  # received messages that another node than their sender has signed
 
     def frame(self, message: Message, *, public: bool) -> bytes:
         """Encode a consensus message as the frame that `received` takes; for simulated liars and tests."""
@@ -53,15 +54,16 @@ class ConsensusRelay:
     def received(self, peer: bytes, parsed: ConsensusMessage) -> None:
         """Queue a peer's message for the engine, at once or when its block is complete. Raises PeerFault."""
         message, short_ids, public = parsed
+        author = author_of(message)
+        self.relayed += author not in (None, peer)
         if not carries_block(message):
             if not public or self._gossip.admits_statement(peer, message):
                 self._port.enqueue(Received(self._out.now, peer, message), straight=not public)
             return
         header, needs_certificate = message.header, self._port.engine.needs_certificate
-        is_signed = author_of(message) is not None
         # Where certificates make blocks final, only final blocks are gossiped. A message that one validator has signed
         # is about a block that is not final yet, so it counts as direct whatever its flag says.
-        public = public and not (needs_certificate and is_signed)
+        public = public and not (needs_certificate and author is not None)
         if public and not self._gossip.admits_block(peer, header, has_body=short_ids is not None):
             return
         waiting = Waiting(peer, message, public)
@@ -77,7 +79,7 @@ class ConsensusRelay:
                 self._gossip.reject(header.hash)
                 raise
         # RELAY-4: any forwarder can strip a proposal of its body, and an engine would take that for the author's word.
-        elif not is_signed:
+        elif author is None:
             self._port.enqueue(Received(self._out.now, peer, message), straight=not public)
 
     def _should_reassemble(self, peer: bytes, header: Header) -> bool:

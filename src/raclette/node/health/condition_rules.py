@@ -40,6 +40,8 @@ DISK_LOW_DIVISOR = 5
 SYNC_HANGS = 10 * SECOND
 # The node is slow if its event loop has stalled for this long within the last LOOKBACK.
 SLOW_LOOP_TIME = LOOKBACK // 10
+# A validator floods if its frames take this percentage of a core without explanation. Honest ones stay far below it.
+FLOOD_PERCENT = 25
 # A validator is reported once this many evaluations have seen new final blocks but no vote of it. A single vote may
 # just be late.
 MISSED_VOTES = 10
@@ -132,6 +134,21 @@ def _cloned_validator(facts: Facts, past: FactHistory) -> str | None:
     # `facts.cloned` are the peers that run more than once with one key. `_twin` covers this node's own key.
     cloned = tuple(voter for voter in facts.voters if voter in facts.cloned) if facts.cloned else ()
     return f"two processes use the key of validator {_names_of(facts, cloned)}" if cloned else None
+
+
+def _faulty_validator(facts: Facts, past: FactHistory) -> str | None:
+    problems = [
+        f"validator {_names_of(facts, (peer,))} has sent wrong data ({reason})"
+        for peer, reason in facts.wrongdoers.items()
+    ]
+    # A node that does not follow the votes has no use for an honest leader's proposals either.
+    if not facts.stands_aside and facts.highest - facts.height < BEHIND_BLOCKS:
+        problems += (
+            f"validator {_names_of(facts, (peer,))} floods this node with messages that take {percent} % of a core"
+            for peer, percent in facts.flood_percent.items()
+            if percent >= (FLOOD_PERCENT // 3 if past.stands else FLOOD_PERCENT)
+        )
+    return "; ".join(problems[:NAMED_MAX]) or None
 
 
 def _upgrade_needed(facts: Facts, past: FactHistory) -> str | None:
@@ -783,6 +800,13 @@ RULES = (
         "cloned-validator",
         _cloned_validator,
         "They can sign conflicting votes. Have the validator's operator stop one. If the key is stolen, replace it.",
+    ),
+    Rule(
+        "faulty-validator",
+        _faulty_validator,
+        "The chain goes on, but more slowly. Tell that validator's operator. If it does not stop, remove it: see "
+        "`raclette docs change-validators`.",
+        begins_after=RESTART_GRACE // 2,
     ),
     Rule(
         "silent-validator",

@@ -208,6 +208,10 @@ class Facts:
     data_folder: str = ""
     # Whether voters need a stake, and none has one at the head, or in the state that decides the next block's voters.
     lacks_stake: bool = False
+    # By validator: the percent of a core that its frames have lately taken without explanation (`live.peer_load`), and
+    # the fault for which it is rationed, unless another validator can have provoked that.
+    flood_percent: Mapping[bytes, int] = field(default_factory=dict, kw_only=True)
+    wrongdoers: Mapping[bytes, str] = field(default_factory=dict, kw_only=True)
     # Whether the node has got any approval for the next term or a withdrawal of one, even if it no longer counts.
     has_seen_proposal: bool = False
 

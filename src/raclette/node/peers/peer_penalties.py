@@ -117,7 +117,8 @@ class PeerPenalties:
         self._store_scores()
 
     def pardon(self, peer: bytes) -> None:
-        """Clear the peer's score and ban."""
+        """Clear the peer's score, ban and ration."""
+        self.rations.pardon(peer)
         self._scores.pardon(peer)
         self._store_scores()
 

@@ -9,7 +9,7 @@ consensus messages are read as before. A restart ends all rations. Times are in 
 
 from collections import Counter
 
-from raclette.node.peers.scores import ScoreLimits, Scores
+from raclette.node.peers.scores import SUSPICIONS, ScoreLimits, Scores
 
 # All rationed validators together get this fraction of one other peer's budget, in equal parts. So a holder of many
 # validator ids gains nothing from them, and cannot take an honest validator's part.
@@ -22,7 +22,7 @@ class Rations:
     def __init__(self) -> None:
         self._scores = Scores(reader=None, limits=ScoreLimits(ban_max=ScoreLimits().ban_first))  # no ration doubles
         self._ends: dict[bytes, int] = {}  # validator -> the end of its ration, until `expire` removes it
-        self.reasons: dict[bytes, str] = {}  # rationed validator -> the fault that has started its ration
+        self._reasons: dict[bytes, str] = {}  # rationed validator -> the fault that has started its ration
         self.counts: Counter[str] = Counter()  # suspicions by reason
 
     def __contains__(self, peer: bytes) -> bool:
@@ -40,7 +40,7 @@ class Rations:
         length = self._scores.penalise(now, peer, reason).ban
         self._scores.take_batch()  # nothing is stored
         if length:
-            self._ends[peer], self.reasons[peer] = now + length, reason
+            self._ends[peer], self._reasons[peer] = now + length, reason
         return length
 
     def score(self, now: int, peer: bytes) -> int:
@@ -51,12 +51,22 @@ class Rations:
         """Refund the points of suspicions that have turned out to be wrong. A ration stays."""
         self._scores.take_back(peer, points)
 
+    def pardon(self, peer: bytes) -> None:
+        """Clear the peer's suspicions and its ration."""
+        self._scores.pardon(peer)
+        self._ends.pop(peer, None)
+        self._reasons.pop(peer, None)
+
+    def wrongdoers(self) -> dict[bytes, str]:
+        """Return the validators whose ration began with a fault that no liar can provoke, each with its reason."""
+        return {peer: reason for peer, reason in self._reasons.items() if reason not in SUSPICIONS}
+
     def expire(self, now: int) -> None:
         """End the rations whose time is over."""
         # All have one length, so the first ends first.
         while self._ends and next(iter(self._ends.values())) <= now:
             peer = next(iter(self._ends))
-            del self._ends[peer], self.reasons[peer]
+            del self._ends[peer], self._reasons[peer]
 
     def cost_factor(self, peer: bytes) -> int:
         """Return the factor on the peer's charges: 1 unless it is rationed."""

@@ -9,7 +9,6 @@ of which convicts its author if all are valid. Each *term*, the period of one va
 
 from raclette.node.host import Parcel
 from raclette.node.node import Node
-from raclette.node.peers.scores import SUSPICIONS
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.units import SECOND
 from raclette.protocols.terms.history import label_of, unlabelled
@@ -98,8 +97,7 @@ class NoHonestBan(Base):
             penalties = host.node.penalties
             for other in honest:
                 ban_ns = penalties.banned_for(other.node_id)
-                ration_reason = penalties.rations.reasons.get(other.node_id)
-                is_shut_out = ban_ns or (ration_reason is not None and ration_reason not in SUSPICIONS)
+                is_shut_out = ban_ns or other.node_id in penalties.rations.wrongdoers()
                 if is_shut_out and (host.index, other.index) not in self._reported:
                     self._reported.add((host.index, other.index))
                     reasons = ", ".join(f"{reason} {count}" for reason, count in penalties.counts().items())
