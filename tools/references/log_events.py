@@ -67,7 +67,7 @@ _MEANINGS = {
     "node-ready": "The node has started and listens for peers.",
     "peer-cloned": "Two processes use the peer's key in turn. `address` is that of the last one.",
     "peer-dropped": "The node closed a link and bans the peer for `ban_s` seconds.",
-    "validator-rationed": "A validator looks like a flooder. The node rations its requests and gossip for `seconds`.",
+    "validator-rationed": "A validator has broken too many rules. Its requests and gossip are rationed for `seconds`.",
     "peer-joined": "The tracker added a peer to its list, or changed its record.",
     "peer-left": "A peer signed off at the tracker.",
     "peer-silent": "The tracker removed a peer that answers no pings.",

@@ -304,7 +304,7 @@ def _waits() -> str:
     block, others = s(block_reassembly.MOVING_MAX * answer), s(block_reassembly.UNHEARD_MAX * answer)
     overtaken = sync.unheard_ticks * sync.tick
     synced = f"{s(overtaken)}; {s(overtaken + MOVING_TIME_MAX + sync.deadline)} at first without a faster peer"
-    answered = f"{others}; {block} if all holders are asked and busy"
+    answered = f"{others} once all validators among the holders are asked; {block} if all holders are asked and busy"
     awaited = f"{s(overtaken)}, at a node that lacks at most {AWAITED_MAX} blocks"
     cut, file = s(TransportLimits().silence_timeout), f"{SILENCE_SECONDS:g} s"
     file_rate = SLOWEST_BYTES_PER_SECOND // LINK_BYTES_PER_BYTE

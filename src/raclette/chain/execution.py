@@ -187,7 +187,7 @@ class Executor:
     ) -> tuple[StateJournal, Execution, list[tuple[Transaction, str]]]:
         """Execute a block's worth of candidates; return its writes, its result, and the refused ones with reasons.
 
-        A candidate that the ledger leaves out pays nothing, so it must keep no other out (RELAY-15 in spec/relay.md).
+        A candidate that the ledger leaves out pays nothing, so it must keep no other out (RELAY-14 in spec/relay.md).
         If such candidates have taken more room than the included ones, the block is executed again without them. That
         ends once the rounds together have used a block's gas, or a client could have one heavy call repeated for free.
         """

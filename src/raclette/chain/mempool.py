@@ -495,7 +495,7 @@ class Mempool:
         size += len(transaction.raw)
         displaced: list[Entry] = []
         # Only the lane's first missing nonce displaces queued entries, highest nonce first. They cannot execute without
-        # it, so they must reserve neither room nor funds against it.
+        # it, so they must reserve neither room nor funds against it (RELAY-16 in spec/relay.md).
         if lane is not None and nonce == gap_nonce:
             # Stop at the pending entries, or as soon as the new transaction fits into the sender's limits and funds.
             for later in reversed(lane.nonces):

@@ -1,7 +1,7 @@
 """Opening of received frames by the node's gate: a small frame in one piece, and a large one in slices.
 
 The largest frame has 40,000 signatures, which take seconds to check. So an `Opening` does about 4 ms of that work at a
-time, and `frame_checks` serves other peers in between. Its slices come in this order:
+time, and `frame_checks` serves other peers in between (RELAY-13 in spec/relay.md). Its slices come in this order:
 
 1. The gate decodes the frame's transactions into its cache, which recovers their senders.
 2. The gate opens the frame, and leaves the signatures of votes and certificates (*claims*) unverified.

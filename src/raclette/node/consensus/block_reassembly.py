@@ -9,8 +9,8 @@ complete. `Assemblies` only keeps state: it returns a `Step`, which `body_fetche
 4. After an id collision (wrong root), they are asked for the whole body.
 
 No signature covers the list of short ids, so it is only a hint. Each sender's list is a separate *offer*: a false one
-penalises only its sender, and the block is filled from the others. No sender keeps another validator's offer from being
-tried for longer than one ANSWER_TIMEOUT.
+penalises only its sender, and the block is filled from the others (RELAY-3 in spec/relay.md). No sender keeps another
+validator's offer from being tried for longer than one ANSWER_TIMEOUT (RELAY-6).
 
 Each block has one timer, which every `Wait` or `Ask` sets anew and which calls `timed_out`. Times are in nanoseconds.
 The caller names two sets of peers that get more time, since their answer may already be under way:

@@ -161,7 +161,7 @@ class BodyFetcher:
             raise PeerFault("unasked-answer", f"transactions of block {answer.block_hash.hex()[:16]}")
         self.settle(peer)
         self.relayed += self._assemblies.is_relayed_by(peer, answer.block_hash)
-        # An author may list the same transactions in each round, and they must not be fetched for each.
+        # RELAY-10: an author may list the same transactions in each round, and they must not be fetched for each.
         self.keep_included([transaction for _, transaction in answer.transactions])
         try:
             self._execute_step(self._assemblies.answered(peer, answer.block_hash, answer.transactions))

@@ -5,9 +5,8 @@ A peer's *score* is minus its points, and at the limit it is *banned*: disconnec
 An *accusation* is a fault that the consensus engine reports, perhaps with *evidence*. The fault is *proven* only if
 that evidence holds two conflicting statements that the peer has signed.
 
-Only a proven fault bans a validator; any other counts towards its ration (`rations`). A ban would bound no cost that a
-careful liar causes, and a liar may be able to make an honest validator look faulty. The host bounds the CPU time of a
-validator that goes on sending faulty frames (`live.time_shares`).
+Only a proven fault bans a validator; any other counts towards its ration (`rations`; RELAY-1 in spec/relay.md). The
+host bounds the CPU time of a validator that goes on sending faulty frames (`live.time_shares`).
 
 A fault that an honest peer can cause (SUSPICIONS) does not cost a node its last link. If the chain has moved to rules
 that need a later release, the node cannot tell the new messages from faults, so it counts only proven faults.
