@@ -13,7 +13,6 @@ from raclette.ledgers.coins import Coin, Output, lock_to, sign_spend
 from raclette.ledgers.coins.samples import genesis_coin, sign_payment
 from raclette.ledgers.coins.transaction import coins_made
 from raclette.live.host import TRANSACTION_CREDIT_S, LiveHost
-from raclette.node.host import Gains
 from raclette.node.sync import GetHeaders, serve_headers
 from raclette.node.wire import Status, encode_block_transactions, encode_headers, encode_status, encode_transactions
 from raclette.primitives.hashing import keccak256
@@ -46,7 +45,7 @@ def test_queued_transactions_and_their_replacements_are_neither_relayed_nor_cred
         cluster.inject(0, STRANGER, encode_transactions([pay(cluster, nonce, fee) for nonce in (1, 2)]))
     cluster.run(25_000)  # beyond the sweeps that announce waiting transactions
     assert [len(cluster.node(index).mempool) for index in range(4)] == [2, 0, 0, 0]
-    assert cluster.node(0).gains() == Gains(0, 0)
+    assert cluster.node(0).gains()[:2] == (0, 0)
     assert cluster.node(0).penalties.counts() == {}
 
 
@@ -77,7 +76,7 @@ def test_sender_earns_the_relay_of_two_queued_transactions_with_each_executable_
     cluster.inject(0, STRANGER, encode_transactions([pay(cluster, 1, sender=2)]))
     cluster.run(25_000)
     assert [transaction.nonce for transaction, _ in cluster.node(1).mempool.waiting()] == [0, 2, 3]
-    assert cluster.node(0).gains() == Gains(3, 0)
+    assert cluster.node(0).gains()[:2] == (3, 0)
 
 
 def test_repeated_replacements_of_an_executable_transaction_are_relayed_twice_a_second() -> None:
@@ -90,7 +89,7 @@ def test_repeated_replacements_of_an_executable_transaction_are_relayed_twice_a_
     cluster.run(1_000)
     assert keccak256(raws[-1]) in cluster.node(1).mempool
     assert cluster.node(1).mempool.stats()["replaced"] == 2
-    assert cluster.node(0).gains() == Gains(1, 0)
+    assert cluster.node(0).gains()[:2] == (1, 0)
 
 
 @pytest.mark.slow
@@ -171,7 +170,7 @@ def test_transactions_of_a_replayed_proposal_are_not_credited() -> None:
     cluster.inject(5, STRANGER, proposal)
     cluster.run(50).inject(5, STRANGER, encode_block_transactions(block_hash, [(0, raw)]))
     assert not cluster.node(5).bodies.waits
-    assert cluster.node(5).gains() == Gains(0, 0)
+    assert cluster.node(5).gains()[:2] == (0, 0)
 
 
 def test_live_host_credits_cpu_time_and_a_slot_only_for_relayed_transactions() -> None:

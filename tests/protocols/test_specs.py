@@ -25,6 +25,7 @@ PAGES = {
     "self-checks": ("CHECK", 8),
     "treasury": ("TRE", 17),
     "repetition": ("REP", 5),
+    "relay": ("RELAY", 16),
     "forks": ("FORK", 8),
 }
 # The code of the pages whose rules are not all in a protocol's folder.
@@ -35,6 +36,7 @@ FOLDERS = {
     "treasury": ("ledgers/community/treasury",),
     "repetition": ("node", "protocols"),
     "forks": ("node",),
+    "relay": ("node", "chain", "live"),
 }
 each_page = pytest.mark.parametrize("name", PAGES)
 
