@@ -24,6 +24,7 @@ from raclette.ledgers.traits import CONTRACTS, TREASURY
 from raclette.primitives.amounts import DECIMALS
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.spelling import text_in
+from raclette.primitives.text import STEERING
 from raclette.store.times import ISO_UTC, format_time
 
 _CONTENT_TYPES = {"css": "text/css; charset=utf-8", "js": "text/javascript; charset=utf-8", "svg": "image/svg+xml"}
@@ -42,8 +43,8 @@ _TIME_UNITS = (
     (60, "minute"),
     (1, "second"),
 )
-# Characters that change the direction of text. In users' text they can reverse the words and amounts that follow it.
-_BIDI_CONTROLS = re.compile("[\u202a-\u202e\u2066-\u2069]")
+# All of `STEERING` but white space. In users' text, such characters can reverse the words and amounts that follow.
+_CONTROLS = re.compile(f"{STEERING.pattern}(?<![\t\n\r])")
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,12 +154,12 @@ class Renderer:
         return f"{self._path}/{page_path}".rstrip("/")
 
     def draw(self, content: PageContent, reader: Reader) -> bytes:
-        """Render a page as HTML, with characters that change the text direction as visible escapes."""
+        """Render a page as HTML, with control characters as visible escapes."""
         template = self._environment.get_template(content.template)
         # Templates query the chain through this request's `reader`, and through `view`, the node's read interface.
         page = {"title": content.title, "reader": reader, "view": reader.view, "now": int(time.time())}
         html = template.render(**page, **content.values)
-        return _BIDI_CONTROLS.sub(lambda match: f"\\u{ord(match[0]):04x}", html).encode()
+        return _CONTROLS.sub(lambda match: f"\\u{ord(match[0]):04x}", html).encode()
 
 
 def format_coins(wei: int) -> str:

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from raclette.chain.header import Header
 from raclette.explorer.reader import Reader
+from raclette.primitives.text import STEERING
 from raclette.protocols.terms import Term, TermRecord
 
 
@@ -74,6 +75,7 @@ def _changes(reader: Reader, old: TermRecord, new: TermRecord) -> Iterator[str]:
     old_settings, new_settings = json.loads(old.settings), json.loads(new.settings)
     for name in sorted(old_settings.keys() | new_settings.keys()):
         if old_settings.get(name) != new_settings.get(name):
-            yield f"{name}: {old_settings.get(name, 'default')} → {new_settings.get(name, 'default')}"
+            change = f"{name}: {old_settings.get(name, 'default')} → {new_settings.get(name, 'default')}"
+            yield STEERING.sub("\ufffd", change)  # an older release may have adopted such a value
     if old.rules != new.rules:
         yield f"rules: {old.rules} → {new.rules}"

@@ -48,6 +48,14 @@ def _to_json(value: Any, default: Any = None, **_: Any) -> str:
         return json.dumps(value, default=_json_fallback, skipkeys=True)
 
 
+def _escape_controls(logger: Any, method: str, event: structlog.typing.EventDict) -> structlog.typing.EventDict:
+    """Escape what a peer's text could do to a terminal: structlog prints a value without spaces as it is."""
+    for key, value in event.items():
+        if isinstance(value, str) and not value.isprintable() and key not in ("exception", "stack"):
+            event[key] = repr(value)[1:-1]
+    return event
+
+
 def _json_fallback(value: Any) -> str:
     return "0x" + value.hex() if isinstance(value, (bytes, bytearray)) else str(value)
 
@@ -196,7 +204,7 @@ def set_up_logs(
     elif for_person and level != "debug" and stream.isatty():
         processors += [structlog.processors.format_exc_info, as_sentence]
     else:
-        processors.append(structlog.dev.ConsoleRenderer() if stream.isatty() else PlainText())
+        processors += [_escape_controls, structlog.dev.ConsoleRenderer() if stream.isatty() else PlainText()]
     if _is_journal(stream):
         processors.append(_for_journal)
     atexit.unregister(_discard_unwritable_output)  # so that repeated calls register it only once

@@ -41,6 +41,7 @@ from raclette.rpc.errors import (
 from raclette.rpc.http.admission import Admission, QueueFull
 from raclette.rpc.http.clients import UNCOUNTED_BYTES_MAX, Reservation
 from raclette.rpc.parameter_types import read_data
+from raclette.rpc.render import plain
 from raclette.rpc.table import Context, MethodTable
 
 log = logging.getLogger("raclette.rpc")
@@ -280,12 +281,20 @@ def success(request_id: Id, result: Any) -> Pieces:
     """Encode a result response."""
     if isinstance(result, Json):  # encoded already
         return b'%b%b,"result":' % (_PREFIX, orjson.dumps(request_id)), result.text, b"}"
-    return (orjson.dumps({"jsonrpc": "2.0", "id": request_id, "result": result}),)
+    return (_encode({"jsonrpc": "2.0", "id": request_id, "result": result}),)
 
 
 def failure(request_id: Id, error: RpcError) -> bytes:
     """Encode an error response."""
-    return orjson.dumps({"jsonrpc": "2.0", "id": request_id, "error": error.as_json()})
+    return _encode({"jsonrpc": "2.0", "id": request_id, "error": error.as_json()})
+
+
+def _encode(response: dict[str, Any]) -> bytes:
+    """Encode a response, even if it quotes a peer's lone surrogate or an integer beyond 64 bits."""
+    try:
+        return orjson.dumps(response)
+    except orjson.JSONEncodeError:  # `plain` is too slow to run on every response
+        return orjson.dumps(plain(response) | {"id": response["id"]})
 
 
 def size_of(pieces: Pieces) -> int:

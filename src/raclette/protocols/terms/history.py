@@ -34,6 +34,7 @@ from raclette.primitives.errors import ConfigError, DecodeError, InvalidCertific
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.rlp import as_bytes
 from raclette.primitives.signing import Claim, IdealSignatures, Verifier, digest_of
+from raclette.primitives.text import STEERING
 from raclette.protocols import Protocol, find_protocol
 from raclette.protocols.committee import Committee, CommitteeParameters, with_even_turns
 from raclette.protocols.parameters import parse_parameters
@@ -177,8 +178,14 @@ class Term:
     def check_parameters(self, record: TermRecord) -> None:
         """Raise ConfigError if the protocol refuses the record's parameters (TERM-13).
 
-        A record with a newer version of the rules passes, since this release cannot check its parameters.
+        Under a newer version of the rules, this release can only demand that new values are fit to be shown.
         """
+        current = self.record.parameters
+        for name, value in record.parameters.items():
+            if current.get(name) != value and not _is_plain([name, value], is_judged=record.rules <= RULES_KNOWN):
+                raise ConfigError(
+                    f"the parameter {name[:40]!a} has a control character, or a number beyond 64 bits; remove that"
+                )
         if record.rules <= RULES_KNOWN:
             # Creating an engine for the record validates its parameters.
             Term(self.protocol, record, self.base, self.domain).judge  # noqa: B018
@@ -282,6 +289,16 @@ class _BaseOnlyChain(NamedTuple):
 
     def certificate(self, block_hash: bytes) -> bytes:
         return b""
+
+
+def _is_plain(value: Any, *, is_judged: bool) -> bool:
+    """Return whether JSON data has only text that can be shown and, unless the protocol judges them, small integers."""
+    if isinstance(value, dict | list):
+        parts = [*value, *value.values()] if isinstance(value, dict) else value
+        return all(_is_plain(part, is_judged=is_judged) for part in parts)
+    if isinstance(value, str):
+        return not STEERING.search(value)
+    return is_judged or not isinstance(value, int) or abs(value) < 2**63
 
 
 def seats_of(committee: Committee, signers: Collection[bytes]) -> int:

@@ -27,7 +27,7 @@ from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.hashing import sha256
 from raclette.rpc.errors import invalid_parameters, refusal
 from raclette.rpc.parameter_types import COUNT, DATA, HASH
-from raclette.rpc.render import hex_data
+from raclette.rpc.render import hex_data, plain
 from raclette.rpc.table import Context, MethodTable, Parameter, Reads
 from raclette.version import software
 
@@ -78,7 +78,9 @@ def describe_record(term: "Term", record: "TermRecord", silent: Collection[bytes
         "may_be_offline": committee.may_be_offline_besides(absent),
         "silent": [hex_data(node_id) for node_id in absent],
         "rules": record.rules,
-        "parameters": {key: value for key, value in record.parameters.items() if key not in ("validators", "weights")},
+        "parameters": plain(
+            {key: value for key, value in record.parameters.items() if key not in ("validators", "weights")}
+        ),
     }
 
 
