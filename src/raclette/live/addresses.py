@@ -97,15 +97,18 @@ def is_local(client: str) -> bool:
         return False
 
 
-def network_of(ip: str) -> str:
-    """Return the IPv4 /24 or IPv6 /64 network of `ip`. A loopback address or other text is a network of its own."""
+def network_of(ip: str, *, is_alone: bool = False) -> str:
+    """Return the IPv4 /24 or IPv6 /64 network of `ip`. A loopback address or other text is a network of its own.
+
+    So is an address that `is_alone`; the result is then its canonical spelling.
+    """
     try:
         address = ipaddress.ip_address(ip.partition("%")[0])  # drops an IPv6 zone, as in fe80::1%eth0
     except ValueError:
         return ip
     if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped is not None:
         address = address.ipv4_mapped
-    if address.is_loopback:
+    if address.is_loopback or is_alone:
         return str(address)
     bits = _IPV4_NETWORK_BITS if address.version == 4 else _IPV6_NETWORK_BITS
     return str(ipaddress.ip_network((address, bits), strict=False))

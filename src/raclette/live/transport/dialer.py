@@ -19,7 +19,7 @@ import ssl
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 
-from raclette.live.addresses import host_and_port
+from raclette.live.addresses import host_and_port, network_of
 from raclette.live.deadlines import LIBRARY_SECONDS, patient_timeout
 from raclette.live.transport.contract import PeerAddress
 from raclette.live.transport.limits import TransportLimits
@@ -68,6 +68,8 @@ class Dialer:
         self._learned: dict[bytes, list[PeerAddress]] = {}
         # Node id -> the peer's first configured address.
         self.wanted: dict[bytes, PeerAddress] = {}
+        # Node id -> each of its addresses that has been dialled -> the IP addresses that its host had then.
+        self.resolved: dict[bytes, dict[PeerAddress, list[str]]] = {}
 
     def want(self, address: PeerAddress, *others: PeerAddress) -> None:
         """Keep dialling these addresses, all of one peer, until `unwant`.
@@ -97,6 +99,7 @@ class Dialer:
     def _start_task(self, peer: bytes, first: int = 0) -> None:
         """Start the peer's dialling task at the address with index `first`; configured addresses come first."""
         addresses = (*self._configured[peer], *self._learned[peer])
+        self.resolved[peer] = {one: ips for one, ips in self.resolved.get(peer, {}).items() if one in addresses}
         self._tasks[peer] = asyncio.get_running_loop().create_task(self._keep_linked(peer, addresses, first))
 
     def unwant(self, peer: bytes) -> None:
@@ -104,6 +107,7 @@ class Dialer:
         self.wanted.pop(peer, None)
         self._configured.pop(peer, None)
         self._learned.pop(peer, None)
+        self.resolved.pop(peer, None)
         task = self._tasks.pop(peer, None)
         if task is not None:
             task.cancel()
@@ -155,6 +159,7 @@ class Dialer:
             # Aborting an unconnected link reports the reason to the transport.
             self._make_link(address).abort(f"dial-gaierror: {error}")
             return False
+        self.resolved[address.node_id][address] = [network_of(ip, is_alone=True) for ip in hosts[:PLACES_MAX]]
         first = failures % len(hosts)  # start at another of the name's IP addresses each round: one may hang
         async with self._dial_slot():
             # The peer may have dialled us while we waited.

@@ -9,6 +9,9 @@ connection is then a *link*. Anyone can start handshakes, which cost sockets and
 3. the pending handshakes of all networks. At this limit, `_make_room` tries to evict one, so that stalled handshakes
    cannot keep everyone else out.
 
+Each IP address of a validator counts as a network of its own, so its neighbours cannot use up its limits. Its first
+pending handshake always has room, and is never evicted.
+
 One task accepts, and each admitted connection gets a task (`_serve`) that counts it against its network until it ends.
 """
 
@@ -61,6 +64,7 @@ class Listener:
         self._context = context
         self._make_link = make_link
         self._on_refused = on_refused
+        self.validator_ips: frozenset[str] = frozenset()  # in canonical spelling; the transport keeps them current
         self._socket: socket.socket | None = None
         self._tasks: set[asyncio.Task[None]] = set()
         # Connections without a hello, oldest first: task -> (network, since).
@@ -118,7 +122,8 @@ class Listener:
             if not address:  # macOS gives none for a connection that the peer has reset already
                 connection.close()
                 continue
-            network = network_of(str(address[0]))
+            ip = network_of(str(address[0]), is_alone=True)
+            network = ip if ip in self.validator_ips else network_of(ip)
             reason = self._why_refused(loop.time(), network)
             if reason:
                 self._refuse(connection, reason)
@@ -160,9 +165,13 @@ class Listener:
         lead of only one, the eviction would just swap the two counts, and make the shares no fairer.
         """
         counts = Counter(other_network for other_network, _ in self._handshakes.values())
+        if network in self.validator_ips and not counts[network]:
+            return True
         largest_count = max(counts.values())
         for task, (other_network, since) in self._handshakes.items():
-            if counts[other_network] == largest_count:
+            if counts[other_network] == largest_count and (
+                largest_count > 1 or other_network not in self.validator_ips
+            ):
                 if largest_count <= counts[network] + 1 and now - since < HANDSHAKE_SECONDS:
                     return False
                 # Free the place now. The cancelled task aborts its link later, in `_handshake`.

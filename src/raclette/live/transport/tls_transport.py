@@ -26,6 +26,7 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
 
+from raclette.live.addresses import network_of
 from raclette.live.clock import agree_on_offset
 from raclette.live.logs import Logger
 from raclette.live.peer_addresses import WILDCARDS, host_as_seen, host_to_announce
@@ -125,6 +126,8 @@ class TlsTransport:
         self._queued_bytes = 0
         # A leaky bucket of received bytes per network: (debt in bytes, time of update). Least recently used first.
         self._network_buckets: dict[str, tuple[float, float]] = {}
+        # Validator -> the IP address of its latest link, which may differ from any that is dialled.
+        self._last_ips: dict[bytes, str] = {}
         self._watcher: asyncio.Task[None] | None = None
         self._listener = Listener(
             self.limits, context_for(seed, server=True), lambda: self._new_link(dialled=None), self._count_refusal
@@ -538,7 +541,7 @@ class TlsTransport:
         return left
 
     async def _watch(self) -> None:
-        """Ping links, and close those that are silent or no longer admitted."""
+        """Ping links, close those that are silent or no longer admitted, and note where the validators are."""
         loop = asyncio.get_running_loop()
         interval_s = min(_WATCH_SECONDS_MAX, self.limits.ping_interval / SECOND / _WATCHES_PER_PING)
         while True:
@@ -554,6 +557,16 @@ class TlsTransport:
                 if refusal := self._refusal(link):
                     link.close(NOT_PERMITTED, refusal)
                 link.check_liveness(now)
+            self._listener.validator_ips = self._find_validator_ips()
+
+    def _find_validator_ips(self) -> frozenset[str]:
+        """Return the IP addresses from which validators may connect: those last linked, and those dialled."""
+        last_ips = self._last_ips | {peer: link.remote_host for peer, link in self._links.items()}
+        self._last_ips = {peer: ip for peer, ip in last_ips.items() if self._is_validator(peer)}
+        dialled = (
+            ips for peer, one in self._dialer.resolved.items() if self._is_validator(peer) for ips in one.values()
+        )
+        return frozenset(network_of(ip, is_alone=True) for ip in self._last_ips.values()).union(*dialled)
 
 
 def _name_of(link: Link) -> str:
