@@ -29,7 +29,7 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol, unknown_protocol
 from raclette.sim.config import SimConfig, Workload, planned_terms
-from raclette.sim.faults import Crash
+from raclette.sim.faults import Crash, Restore
 from raclette.sim.liars import LiarSpec, find_liar
 from raclette.sim.voting_power import VotingPower, voting_power
 
@@ -131,6 +131,7 @@ def _divide_hash_power(scenario: Scenario, seed: int) -> tuple[int, ...]:
 
 def _consensus_config(scenario: Scenario) -> SimConfig:
     """Return the settings that decide which nodes vote, except those that depend on the seed."""
+    changes = tuple(entry.change for entry in scenario.changes)
     return SimConfig(
         protocol=scenario.protocol.name,
         nodes=scenario.nodes,
@@ -140,7 +141,9 @@ def _consensus_config(scenario: Scenario) -> SimConfig:
         # which may thus give voters stake. Accounts past the last node cannot, hence the cap.
         workload=Workload(mischief=min(scenario.workload.mischief, scenario.nodes)),
         real_keys=scenario.machine.real_keys,
-        changes=tuple(entry.change for entry in scenario.changes),
+        changes=changes,
+        # A renewal needs a restore, but the faults' nodes are chosen later. The run checks the real ones.
+        faults=tuple(Restore(change.at, node, lasting=1) for change in changes for node in change.renew),
     )
 
 

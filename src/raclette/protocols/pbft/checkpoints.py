@@ -69,13 +69,16 @@ class Checkpoints:
             self._check_quorum(vote)
 
     def repeat_own(self) -> None:
-        """Resend own CHECKPOINTs above the low watermark after a restart (PBFT-43).
+        """Resend own CHECKPOINTs that are not known to be stable after a restart (PBFT-43).
 
         If all replicas crashed, the votes are lost: the watermarks would never advance, and voting would stop.
         """
         core = self.core
         # Signing again cannot contradict an earlier vote, since final blocks never change.
-        first_height = core.low - core.low % self.interval + self.interval
+        # PBFT-30: a low watermark without a certificate may be a checkpoint for which the others still need our vote.
+        stable = core.start if core.checkpoint is None else core.checkpoint.height
+        settled = max(stable, core.low - 1)
+        first_height = settled - settled % self.interval + self.interval
         for height in range(first_height, core.final.number + 1, self.interval):
             header = core.chain.canonical(height)
             if core.me is not None and header is not None:

@@ -21,6 +21,7 @@ from raclette.lab.hunt.nodes.draw import fitted_to_slots
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.operations.emergencies import with_emergency
 from raclette.lab.hunt.operations.liveness import with_single_bridge
+from raclette.lab.hunt.operations.returns import with_return
 from raclette.lab.hunt.operations.seats import with_sequence
 from raclette.lab.hunt.shares import turn_of
 from raclette.ledgers import traits_of
@@ -209,4 +210,5 @@ _ROUTINES = (
     _with_quorum_of_returned_nodes,
     with_emergency,  # an operator lets a restored validator sign again, or boots an old copy of a node
     _with_minority_partition,
+    with_return,
 )
