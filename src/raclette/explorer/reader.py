@@ -14,7 +14,7 @@ One name can therefore stand for several accounts; a `Meaning` is one of them, w
 """
 
 import statistics
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Mapping
 from functools import cached_property
 from itertools import pairwise
@@ -45,6 +45,7 @@ from raclette.primitives.currency import Currency
 from raclette.primitives.errors import Misuse, RacletteError
 from raclette.primitives.keys import is_like_address
 from raclette.primitives.spelling import name_key, parse_hex
+from raclette.primitives.text import node_label
 from raclette.protocols import Declaration
 from raclette.rpc.block_votes import known_nodes, node_names, proposer_of
 from raclette.rpc.committees import Committees
@@ -329,8 +330,17 @@ class Reader:
         return Committees(self.view, self.declared, self._node_names)
 
     def node_name(self, node_id: bytes) -> str:
-        """Return a node's self-declared name, or a prefix of its id."""
-        return self._node_names.get(node_id.hex()) or node_id.hex()[:8]
+        """Return a node's self-declared name, with its id if another node has that name too; or a prefix of its id."""
+        name = self._node_names.get(node_id.hex(), "")
+        return self.node_label(node_id) if name in self._shared_names else name or node_id.hex()[:8]
+
+    def node_label(self, node_id: bytes) -> str:
+        """Return a node's id and name, for a text on which operators may act."""
+        return node_label(node_id.hex(), self._node_names.get(node_id.hex(), ""))
+
+    @cached_property
+    def _shared_names(self) -> set[str]:
+        return {name for name, nodes in Counter(self._node_names.values()).items() if name and nodes > 1}
 
     @cached_property
     def declared(self) -> Declaration:

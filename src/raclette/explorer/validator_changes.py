@@ -56,7 +56,7 @@ def open_proposals(reader: Reader) -> list[OpenProposal]:
     for approvals, shortfall in reader.view.proposals():
         record, lacks = approvals.record, shortfall
         for node in record.validators:
-            lacks = lacks.replace("0x" + node.hex(), reader.node_name(node))
+            lacks = lacks.replace("0x" + node.hex(), reader.node_label(node))
         approvers = sorted(map(reader.node_name, approvals.signers))
         proposals.append(
             OpenProposal(record.hash, list(_changes(reader, terms.current.record, record)), approvers, lacks)
@@ -68,10 +68,10 @@ def _changes(reader: Reader, old: TermRecord, new: TermRecord) -> Iterator[str]:
     before, after = old.seats, new.seats
     for node, weight in after.items():
         if node not in before:
-            yield f"{reader.node_name(node)} added" + (f" with {weight} votes" if weight > 1 else "")
+            yield f"{reader.node_label(node)} added" + (f" with {weight} votes" if weight > 1 else "")
         elif weight != before[node]:
-            yield f"votes of {reader.node_name(node)}: {before[node]} → {weight}"
-    yield from (f"{reader.node_name(node)} removed" for node in before if node not in after)
+            yield f"votes of {reader.node_label(node)}: {before[node]} → {weight}"
+    yield from (f"{reader.node_label(node)} removed" for node in before if node not in after)
     old_settings, new_settings = json.loads(old.settings), json.loads(new.settings)
     for name in sorted(old_settings.keys() | new_settings.keys()):
         if old_settings.get(name) != new_settings.get(name):

@@ -36,6 +36,7 @@ from raclette.node.health.lag_watch import LagWatch
 from raclette.node.horizon import Horizon
 from raclette.node.view import NodeView
 from raclette.primitives.errors import StoreDamaged
+from raclette.primitives.text import node_label
 from raclette.primitives.units import SECOND
 from raclette.store.rocks import RocksStore
 
@@ -345,7 +346,6 @@ class HealthMonitor:
     def _names_of(self, facts: Facts, obstacles: Mapping[bytes, str]) -> Mapping[bytes, str]:
         """Return display labels by node id for the peers that conditions mention.
 
-        These are peers on a fork, and validators that are unlinked, do not sign, run twice or have a busy link.
         Also updates `_names`.
         """
         forked = () if facts.fork is None else facts.fork.peers
@@ -353,13 +353,12 @@ class HealthMonitor:
         hellos = (link.hello for link in self._host.transport.links())
         known = self._names | {hello.node_id: hello.name for hello in hellos if hello.name}
         self._names = {peer: known[peer] for peer in (*facts.voters, *facts.unlinked, *forked) if peer in known}
-        names = {peer: self._names[peer] for peer in (*facts.cloned, *facts.busy_links) if peer in self._names}
-        # A forked or faulty peer's label includes its id, since any peer can take a validator's name.
-        suspects = (*forked, *facts.flood_percent, *facts.wrongdoers)
-        names |= {peer: f"{peer.hex()[:ID_DIGITS]} ({known[peer]})" for peer in suspects if peer in known}
-        for peer in (*facts.unlinked, *facts.silent):
+        suspects = (*forked, *facts.flood_percent, *facts.wrongdoers, *facts.cloned, *facts.abstainers)
+        mentioned = (*suspects, *facts.busy_links, *facts.unlinked, *facts.silent)
+        names = {peer: node_label(peer.hex(), known.get(peer, "")) for peer in mentioned}
+        for peer in {*facts.unlinked, *facts.silent}:
             why = "does not sign" if peer in facts.silent else _as_text(obstacles.get(peer, ""))
-            names[peer] = self._names.get(peer, peer.hex()[:ID_DIGITS]) + (f" ({why})" if why else "")
+            names[peer] += f" ({why})" if why else ""
         return names
 
 

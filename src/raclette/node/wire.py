@@ -114,6 +114,8 @@ class FarAhead(NamedTuple):
 class Stale(NamedTuple):
     """The gate's stand-in for a vote that it skipped unverified, since its block has long been final here."""
 
+    message: Message
+
 
 class Transactions(NamedTuple):
     """Transactions, decoded by the gate."""

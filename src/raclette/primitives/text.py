@@ -85,6 +85,8 @@ _TOML_CAUSES = (
 # ranges are explicit, so they do not depend on this Python's Unicode version. Never change them: `ledgers/poll` rejects
 # transactions by this pattern, and nodes with different patterns would disagree.
 STEERING = re.compile("[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
+# With half as many, a node could find a key that looks like another's.
+_LABEL_DIGITS = 16
 # JSON that people write has a handful of levels. The parser recurses in C, and where a library has raised the recursion
 # limit (py_ecc does), deep nesting overflows the stack and kills the process instead of raising.
 JSON_DEPTH_MAX = 64
@@ -132,6 +134,12 @@ def _not_utf8_error(data: bytes, position: int) -> TextError:
 def sendable(text: str) -> str:
     """Replace lone surrogates, which JSON allows and UTF-8 does not, with question marks."""
     return text if text.isascii() else text.encode(errors="replace").decode()
+
+
+def node_label(node_id: str, name: str) -> str:
+    """Label a node by the start of its id in hex, and by its name in quotes: any node can take another's name."""
+    digits = node_id.removeprefix("0x")[:_LABEL_DIGITS]
+    return f"{digits} {json.dumps(name, ensure_ascii=False)}" if name else digits
 
 
 def check_typed(text: str) -> None:

@@ -47,6 +47,7 @@ from raclette.node.health.conditions import HEALTHY, LEVEL, ROLES
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import parse_address
 from raclette.primitives.spelling import bare, parse_number, text_in
+from raclette.primitives.text import node_label
 from raclette.rpc.errors import METHOD_NOT_FOUND
 from raclette.rpc.parameter_types import UINT64_MAX
 from raclette.rpc.transaction_rate import RATE_BLOCKS, transaction_rate
@@ -144,7 +145,8 @@ def _at_a_glance(node_status: dict[str, Any], rate: float) -> dict[str, Any]:
     name = host.get("name") or short(node_status["nodeId"])
     tracker_name = (host.get("tracker") or {}).get("name", name)
     display_name = name if tracker_name == name else f"{tracker_name} (the name {name} is taken at the tracker)"
-    names = {f"0x{link['node_id']}": link["name"] for link in host.get("links", ())} | {node_status["nodeId"]: name}
+    names = {f"0x{link['node_id']}": node_label(link["node_id"], link["name"]) for link in host.get("links", ())}
+    names[node_status["nodeId"]] = node_label(node_status["nodeId"], host.get("name", ""))
     height = node_status["height"]
     behind = height - final
     shown = {
@@ -301,7 +303,7 @@ def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json, wallet: Folder = None) -> N
         numbers=numbers,
     )
     for version in sorted({peer["version"] for peer in peer_list} - {None}):
-        names = [peer["name"] or short(peer["nodeId"]) for peer in peer_list if peer["version"] == version]
+        names = [node_label(peer["nodeId"], peer["name"]) for peer in peer_list if peer["version"] == version]
         remark("version", f"{version}: {'all peers' if len(names) == len(peer_list) else ', '.join(names)}", "bold")
 
 

@@ -25,6 +25,7 @@ from raclette.node.consensus.block_reassembly import Waiting
 from raclette.node.consensus.body_fetcher import BodyFetcher
 from raclette.node.consensus.consensus_gossip import ConsensusGossip
 from raclette.node.consensus.engine_port import EnginePort, frame_of
+from raclette.node.health.turnout import Turnout
 from raclette.node.outbound import Outbound
 from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import InvalidHeader, NotYet, PeerFault
@@ -41,10 +42,12 @@ class ConsensusRelay:
         gossip: ConsensusGossip,
         bodies: BodyFetcher,
         fetch: Callable[[bytes, bytes], None],
+        turnout: Turnout,
     ) -> None:
         """`port` holds the engine and its queue. `fetch(peer, block_hash)` asks sync for a block and its ancestors."""
         self._port, self._chain, self._out = port, chain, out
         self._gossip, self._bodies, self._fetch = gossip, bodies, fetch
+        self.turnout = turnout
         self.relayed = 0  # received messages that another node than their sender has signed
 
     def frame(self, message: Message, *, public: bool) -> bytes:
@@ -56,6 +59,8 @@ class ConsensusRelay:
         message, short_ids, public = parsed
         author = author_of(message)
         self.relayed += author not in (None, peer)
+        if author is not None:
+            self.turnout.hear(self._out.now, author, message)
         if not carries_block(message):
             if not public or self._gossip.admits_statement(peer, message):
                 self._port.enqueue(Received(self._out.now, peer, message), straight=not public)

@@ -413,7 +413,7 @@ def _help_stall(facts: Facts) -> str | None:
             "Start the miners that are down, or give them more CPU time. If the protocol has voters, start those too."
         )
     # A linked validator does not sign, or all are linked and this node itself does not sign.
-    if facts.silent or (facts.has_seat and not facts.signs and not facts.unlinked):
+    if facts.silent or facts.abstainers or (facts.has_seat and not facts.signs and not facts.unlinked):
         return "Start the validators that are down. On those that do not sign, follow the advice of `raclette status`."
     # All validators are linked, a quorum signs, and slow mining is not the cause.
     if facts.has_vote and facts.reach >= facts.quorum and not (facts.unlinked or facts.mines_slowly):
@@ -606,9 +606,13 @@ def _help_missing(facts: Facts) -> str | None:
 
 
 def _silent_validator(facts: Facts, past: FactHistory) -> str | None:
-    if not facts.silent or not facts.has_seat:
-        return None
-    return f"these validators are linked but do not sign, so they count as offline: {_names_of(facts, facts.silent)}"
+    problems = {"do not sign": facts.silent, "have long sent no vote": facts.abstainers} if facts.has_seat else {}
+    sentences = (
+        f"these validators are linked but {problem}, so they count as offline: {_names_of(facts, validators)}"
+        for problem, validators in problems.items()
+        if validators
+    )
+    return "; ".join(sentences) or None
 
 
 def _no_tracker(facts: Facts, past: FactHistory) -> str | None:
@@ -812,7 +816,8 @@ RULES = (
         "silent-validator",
         _silent_validator,
         "Keep all other validators running until these sign again, or the chain may halt. On each listed validator, "
-        "check that node.toml does not say active = false, and follow the advice of `raclette status`.",
+        "check that node.toml does not say active = false, and follow the advice of `raclette status`. If its operator "
+        "does not help, remove it by its id with `raclette validators remove`.",
     ),
     Rule(
         "forked-peer",

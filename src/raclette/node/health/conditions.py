@@ -151,6 +151,7 @@ class Facts:
     is_active: bool = True
     signs: bool = True  # False if the node withholds all votes, as after the loss of its voting record
     silent: tuple[bytes, ...] = ()  # the linked validators that report the same of themselves
+    abstainers: tuple[bytes, ...] = ()  # further linked validators, whose votes have long been missing
     # The current term's number, and this node's key in `ROLES`; None and "" under protocols without terms.
     term: int | None = None
     role: str = ""

@@ -113,6 +113,7 @@ def facts_of(node: "Node") -> Facts:
         signs=node.signs,  # whether it would sign if it had a seat
         is_active=node.config.active,
         silent=silent,
+        abstainers=node.blocks.turnout.abstainers(),
         term=None if term is None else term.number,
         role=role,
         code=salt and Code.of(salt, me).text,  # the renewal's code; "" if none is needed
@@ -225,8 +226,16 @@ def evidence_of(node: "Node", now: int = 0) -> HeightEvidence:
         safe=safe.number,  # the last final block or, in proof of work, one a few blocks below the head
         # The end of the second that the block's timestamp names, converted from the wall clock to the node's clock.
         safe_made_at=now - time_of_day(node.chain, now) + (safe.timestamp + 1) * SECOND,
-        is_outrun=node.terms is not None and not node.terms.peers_ahead(node.chain.finalized.number).isdisjoint(seats),
+        is_outrun=_is_outrun(node, seats),
     )
+
+
+def _is_outrun(node: "Node", seats: Mapping[bytes, int]) -> bool:
+    """Return whether the validators that show a later term outweigh what may be Byzantine, or the other linked ones."""
+    ahead = () if node.terms is None else node.terms.peers_ahead(node.chain.finalized.number)
+    weight = sum(seats.get(peer, 0) for peer in ahead)
+    linked = sum(seats.get(peer, 0) for peer in node.links)
+    return weight > 0 and weight > min((sum(seats.values()) - 1) // BYZANTINE_DIVISOR, linked - weight)
 
 
 def _heights_of(node: "Node") -> HeightEvidence:

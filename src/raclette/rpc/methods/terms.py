@@ -139,8 +139,8 @@ def summarise_term(view: NodeView) -> dict[str, Any] | None:
 
 
 def _silent_nodes(view: NodeView, facts: "Facts") -> tuple[bytes, ...]:
-    """Return the ids of the connected validators that say they do not sign, plus this node if it does not sign."""
-    return facts.silent if facts.signs else (*facts.silent, view.node_id)
+    """Return the ids of the connected validators that do not sign or vote, plus this node if it does not sign."""
+    return (*facts.silent, *facts.abstainers, *(() if facts.signs else (view.node_id,)))
 
 
 def _require_terms(view: NodeView) -> "Terms":
@@ -182,7 +182,8 @@ def terms(context: Context) -> dict[str, Any]:
     terms that began without approvals. Each proposal says what it `lacks`: approvals or signs of life. `nodes` has
     this node and its peers, each with the highest `rules` that it knows (0: too old for validator changes);
     `keep_history` has the ids of those that claim block 1. `proof` has the signed data behind the terms, for clients
-    that verify them. `silent` has the validators among `nodes` that do not sign; `may_be_offline` counts further ones.
+    that verify them. `silent` has the validators among `nodes` that do not sign, or whose votes have long been
+    missing; `may_be_offline` counts further ones.
     `seen_proposal` says whether the node knows of any proposal in this term, also of one that is no longer open.
     Error `reason`: `no-terms`.
     """
