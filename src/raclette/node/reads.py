@@ -222,6 +222,7 @@ class NodeReads(BlockReads):
             "validators": ["0x" + node_id.hex() for node_id in engine.validators()],
             "head": "0x" + self.head.hash.hex(),
             "height": self.head.number,
+            "skippable": self._skippable(),
             **status,
         }
 
@@ -231,12 +232,23 @@ class NodeReads(BlockReads):
         protocol = find_protocol(genesis.protocol)
         # A protocol that `enrolls` weights its votes by the stake in the ledger.
         of_ledger = cautions_of(genesis.ledger, genesis.ledger_parameters, enrolls=protocol.enrolls)
-        terms, parameters = self.terms(), genesis.protocol_parameters
-        # After term 0, the term's parameters replace those of genesis. A `problem` means that this release cannot
-        # follow the term.
+        return [*protocol.cautions(self._protocol_parameters()), *of_ledger]
+
+    def _protocol_parameters(self) -> Mapping[str, Any]:
+        """Return the parameters of the current term, or of genesis if there is none that this release can follow."""
+        terms = self.terms()
         if terms is not None and terms.current.number and not terms.current.problem:
-            parameters = terms.current.record.parameters
-        return [*protocol.cautions(parameters), *of_ledger]
+            return terms.current.record.parameters
+        return self._node.config.genesis.protocol_parameters
+
+    def _skippable(self) -> dict[str, int | None]:
+        """Return the longest phase that Byzantine leaders can skip, by unit."""
+        from raclette.node.consensus.time_bounds import skippable_phase
+
+        node = self._node
+        return skippable_phase(
+            node.config.genesis.protocol, self._protocol_parameters(), node.engine, node.chain.ledger
+        )._asdict()
 
     def syncing(self) -> SyncProgress | None:
         """Return the (starting, current, highest) block numbers of catching up; None unless known to be behind."""

@@ -91,6 +91,12 @@ class Protocol:
         return self.declared.enrolls
 
     @property
+    def leader_timeout(self) -> tuple[str, int]:
+        """The parameter that times a leader out, and the multiple of it that this takes; "" if there is none."""
+        guesses = (name for name in self.parameters.model_fields if name.endswith(("timeout_ms", "patience_ms")))
+        return self.declared.leader_timeout or (next(guesses, ""), 1)
+
+    @property
     def has_fixed_committee(self) -> bool:
         """Whether genesis lists the first validators: the protocol declares so, or is a custom `kit` protocol."""
         return self.declared.fixed_committee or (self.own is not None and self.is_of_kit)

@@ -105,6 +105,33 @@ async def schedule_of(client: RpcClient, voting: Duration, revealing: Duration, 
     It is timed if either duration is a time and the chain allows that. Otherwise times become block counts, which may
     depend on the number of `voters`.
     """
+    schedule = await _plan(client, voting, revealing, voters)
+    if not schedule.reveals:
+        return schedule
+    return schedule._replace(notes=(*schedule.notes, *await _check_revealing(client, schedule)))
+
+
+async def _check_revealing(client: RpcClient, schedule: Schedule) -> tuple[str, ...]:
+    """Raise Refused if Byzantine leaders could skip the revealing phase; return a warning if no length is safe."""
+    try:
+        skippable = (await client.call("raclette_consensusState")).get("skippable")
+    except RpcError:  # a development chain has no consensus
+        return ()
+    if skippable is None:  # a development chain, or a node of an earlier release
+        return ()
+    unit = "seconds" if schedule.is_timed else "blocks"
+    length, seconds, longest = schedule.reveals - schedule.closes, skippable["seconds"], skippable[unit]
+    if longest is not None and length > longest:
+        return ()
+    danger = "dishonest leaders could skip the phase for revealing, and so void all votes"
+    if longest is None and (seconds is None or not await _has_timed_elections(client)):
+        return (f"on this chain, {danger}, however long it is; see `raclette docs election-rules`",)
+    shortest = f"{longest + 1}" if longest is not None and not schedule.is_timed else f"{seconds + 1}s"
+    raise Refused("short-revealing", f"in {length} {unit}, {danger}; give at least --revealing {shortest}")
+
+
+async def _plan(client: RpcClient, voting: Duration, revealing: Duration, voters: int) -> Schedule:
+    """Convert the phases' lengths to the chain's unit."""
     head = await client.call("eth_getBlockByNumber", "latest", False)
     next_height = int(head["number"], 16) + 1
     if not voting.is_time and not revealing.is_time:

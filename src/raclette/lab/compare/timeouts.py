@@ -9,9 +9,6 @@ from typing import Any
 from raclette.lab.figures.amounts import say
 from raclette.protocols import find_protocol
 
-# Unless a protocol declares its timeout, the parameter is recognised by the end of its name.
-_ENDINGS = ("timeout_ms", "patience_ms")
-
 
 def timeout_of(protocol: str, parameters: Mapping[str, Any]) -> tuple[float | None, str]:
     """Return the initial leader timeout in ms and the parameter that sets it, such as "3 x delta_ms".
@@ -20,8 +17,7 @@ def timeout_of(protocol: str, parameters: Mapping[str, Any]) -> tuple[float | No
     """
     definition = find_protocol(protocol)
     fields = definition.parameters.model_fields
-    # A declared timeout is (parameter, factor): the timeout is that multiple of the parameter's value.
-    key, factor = definition.declared.leader_timeout or (next((key for key in fields if key.endswith(_ENDINGS)), ""), 1)
+    key, factor = definition.leader_timeout
     if not key:
         return None, ""
     # `written_out` adds the values that a new genesis gets, which may differ from the fields' defaults.

@@ -20,14 +20,18 @@ TIMEOUTS_MIN = 4
 REPLICAS_UNSCALED = 16
 
 
+def scaled_tenure_ms(tenure_ms: int, replicas: int) -> int:
+    """Return the tenure that the parameter `tenure_ms` gives among so many replicas."""
+    return tenure_ms * max(replicas, REPLICAS_UNSCALED) ** 2 // REPLICAS_UNSCALED**2
+
+
 class Tenure:
     """Clock of the current view's tenure, and chooser of the view that follows it."""
 
     def __init__(self, core: Core, timers: Timers) -> None:
         self.core = core
         self._timers = timers
-        replicas = max(len(core.committee.ids), REPLICAS_UNSCALED)
-        self._configured_ms = core.parameters.tenure_ms * replicas**2 // REPLICAS_UNSCALED**2
+        self._configured_ms = scaled_tenure_ms(core.parameters.tenure_ms, len(core.committee.ids))
         # A committee that tolerates no fault has no faulty primary to replace.
         self.is_limited = bool(self._configured_ms and core.committee.faults and core.me is not None)
         # When this replica entered its view, or started in it; None during a view change.

@@ -209,7 +209,10 @@ def storage(context: Context) -> dict[str, Any]:
 
 
 def consensus_state(context: Context) -> dict[str, Any]:
-    """Return the engine's state: protocol, validators, head, and protocol fields such as view or difficulty."""
+    """Return the engine's state: protocol, validators, head, and protocol fields such as view or difficulty.
+
+    `skippable` has the longest phase, in `seconds` and in `blocks`, that Byzantine leaders can skip; null: any.
+    """
     state: dict[str, Any] = plain(context.view.consensus())
     return state
 
