@@ -114,8 +114,8 @@ def test_status_and_version_option_name_the_same_code(shell: Shell, node: World)
     ("versions", "lines"),
     [
         (["0.2.0+ab", "0.2.0+ab"], ["version 0.2.0+ab: all peers"]),
-        (["0.2.0+ab", "0.1.0"], ["version 0.1.0: peer 1", "version 0.2.0+ab: peer 0"]),
-        (["[red]x", None], ["version [red]x: peer 0"]),
+        (["0.2.0+ab", "0.1.0"], [f'version 0.1.0: {"02" * 8} "peer 1"', f'version 0.2.0+ab: {"01" * 8} "peer 0"']),
+        (["[red]x", None], [f'version [red]x: {"01" * 8} "peer 0"']),
         ([None, None], []),
     ],
 )

@@ -158,7 +158,7 @@ def test_monitor_names_a_forked_follower_until_the_fork_ends() -> None:
     host: Any = SimpleNamespace(transport=SimpleNamespace(links=lambda: links))
     watch = health_monitor.HealthMonitor(host, None)
     forked = replace(HEALTHY, fork=Fork(2, (b"follower",), prevails=False))
-    label = f"{b'follower'.hex()} (shop)"
+    label = f'{b"follower".hex()} "shop"'
     assert watch._names_of(forked, {}) == {b"follower": label}
     links.clear()
     assert watch._names_of(forked, {}) == {b"follower": label}

@@ -17,16 +17,18 @@ AHEAD_S = 15  # the default clock drift
     ("protocol", "nodes"),
     [("pbft", 4), ("pbft", 7), ("hotstuff", 7), ("simplex", 7), ("mysticeti", 4), ("senate", 4)],
 )
-def test_time_is_held_no_longer_than_the_bound(protocol, nodes, delay_ms):
+def test_time_is_held_no_longer_than_the_bound(protocol, nodes, delay_ms, monkeypatch):
     liars = dict.fromkeys(range((nodes - 1) // 3), LiarSpec.of("delay", delay_ms=delay_ms))
     seconds = 60 if protocol == "pbft" else 15
     load = Workload(count=2 * seconds, interval=SECOND // 2)
     world = Simulation(SimConfig(protocol, nodes=nodes, workload=load, duration=seconds * SECOND, liars=liars)).world
     world.run_until(1)
-    for chain in (world.hosts[index].node.inner.chain for index in liars):
-        chain.build = lambda parent, draft, chain=chain: Chain.build(
-            chain, parent, draft._replace(timestamp=parent.timestamp)
-        )
+    frozen, build = [world.hosts[index].node.inner.chain for index in liars], Chain.build
+
+    def build_frozen(chain, parent, draft):
+        return build(chain, parent, draft._replace(timestamp=parent.timestamp) if chain in frozen else draft)
+
+    monkeypatch.setattr(Chain, "build", build_frozen)
     honest, ages = world.hosts[-1].node, []
     for second in range(1, seconds):
         world.run_until(second * SECOND)
