@@ -5,7 +5,7 @@ from io import StringIO
 import pytest
 
 from raclette.cli import output
-from raclette.cli.output import PHRASES, column_widths
+from raclette.cli.tables import PHRASES, column_widths
 
 NAMES = ["name", "ballot-double-spenders"]
 WORDS = ["what it shows", "The same money in both halves of a divided vote"]

@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from raclette.cli.output import console, one_line_errors, print_json, print_table
+from raclette.cli.output import console, one_line_errors, print_json
 from raclette.cli.streams import prepare_streams
+from raclette.cli.tables import print_table
 
 
 @pytest.mark.parametrize(

@@ -165,7 +165,7 @@ def test_database_swap_and_payment_before_finality_are_synced(user):
     """In the commands below, later syncs hide that of the swap, and each block is final at once."""
     program = """
 from pathlib import Path
-from raclette.live.database_swap import replacing
+from raclette.deploy.database_replacement import replacing
 from raclette.store.tables import BUILT_IN
 from raclette.wallet.send_records import Record, Request, Sent
 

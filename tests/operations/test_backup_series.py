@@ -13,13 +13,13 @@ from server_recipes import mock
 from waiting import eventually
 
 from raclette.cli.nodes.inspection import backup_warning
+from raclette.deploy.database_replacement import replacing
 from raclette.deploy.server import retention
 from raclette.deploy.server.giving_up import read_marks
 from raclette.deploy.server.histories import Comparison, doubt_about
 from raclette.deploy.server.restic import Repository, Snapshot
 from raclette.deploy.server.restore import choose_snapshot
 from raclette.deploy.server.retention import surplus
-from raclette.live.database_swap import replacing
 from raclette.live.server_copies import (
     OVERDUE_SECONDS,
     Copies,

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from raclette.cli.output import print_table
+from raclette.cli.tables import print_table
 
 ROWS = {
     "dead_pages": "dead pages",

@@ -12,7 +12,7 @@ from pathlib import Path
 from hunt_coverage.measure import PACKAGES, Function, functions_in, hunt
 from hunt_coverage.unreachable import FILE, covers, read_unreachable, wrong_entries
 from raclette import PROTOCOLS
-from raclette.cli.output import print_table
+from raclette.cli.tables import print_table
 
 # Functions with the most missed branches that are printed.
 WORST = 20

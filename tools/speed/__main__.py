@@ -10,7 +10,7 @@ from statistics import median
 from typing import Any
 
 from raclette.cli.benchmarks.all import machine
-from raclette.cli.output import print_table
+from raclette.cli.tables import print_table
 from speed.comparison import ERROR, FAILURES, LOSS, compare
 from speed.installation import Installation
 from speed.jobs import JOBS, Job

@@ -10,7 +10,7 @@ from rich.syntax import Syntax
 from rich.table import Table
 from rich.text import Text
 
-from raclette.cli.output import column_widths
+from raclette.cli.tables import column_widths
 
 # The terminal's own colours, which suit light and dark backgrounds.
 CODE_THEME = "ansi_dark"

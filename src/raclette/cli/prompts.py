@@ -7,7 +7,8 @@ from contextlib import suppress
 
 import typer
 
-from raclette.cli.output import errors, fail, print_table, readable
+from raclette.cli.output import errors, fail, readable
+from raclette.cli.tables import print_table
 from raclette.primitives.errors import ConfigError
 from raclette.wallet.recipients import Payee
 

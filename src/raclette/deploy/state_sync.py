@@ -22,11 +22,12 @@ from typing import NamedTuple, Protocol
 from raclette.chain.archive import HEAD_KEY, Archive, read_kept
 from raclette.chain.limits import RETENTION
 from raclette.deploy.block_ranges import ask_nodes, find_gap
+from raclette.deploy.database_replacement import replacing
 from raclette.deploy.windows_limits import refuse_on_windows
 from raclette.live.addresses import host_and_port
 from raclette.live.backup import explain_os_errors
 from raclette.live.config import NodeConfigFile
-from raclette.live.database_swap import remove_leftovers, replacing
+from raclette.live.database_swap import remove_leftovers
 from raclette.live.keyfile import load_key
 from raclette.live.open_database import open_database, read_genesis
 from raclette.live.resets import stored_resets

@@ -25,18 +25,9 @@ from raclette.cli.app import load
 from raclette.cli.commands import ENTRIES, GROUPS_THAT_LIST, SECTIONS, Words, below, examples, find
 from raclette.cli.connection import at_node
 from raclette.cli.help_text import describe
-from raclette.cli.output import (
-    INTERRUPTED,
-    OK,
-    USAGE,
-    Json,
-    console,
-    fail,
-    one_line_errors,
-    print_json,
-    print_table,
-)
+from raclette.cli.output import INTERRUPTED, OK, USAGE, Json, console, fail, one_line_errors, print_json
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
+from raclette.cli.tables import print_table
 from raclette.ledgers.traits import CONTRACTS, ELECTIONS, MESSAGES, PAYMENTS
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.text import BOM_BYTES_MAX, TextError, check_typed, encoding_of, with_plain_signs

@@ -11,10 +11,11 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.keystores import signing_key
-from raclette.cli.output import Json, console, one_line_errors, print_table, readable, short
+from raclette.cli.output import Json, console, one_line_errors, readable, short
 from raclette.cli.sending import Sender, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Folder, From, Id, Rpc, Wait
 from raclette.cli.signing_commands import signs
+from raclette.cli.tables import print_table
 from raclette.cli.values import data_of, text_of
 from raclette.cli.verified import Fingerprint, Reader, Verify
 from raclette.ledgers.traits import ENTRIES

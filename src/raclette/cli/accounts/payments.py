@@ -24,20 +24,12 @@ from raclette.cli.commands import examples, takes_numbers
 from raclette.cli.connection import at_node
 from raclette.cli.keystores import accounts_of, acting_account, signing_key, unlocked
 from raclette.cli.names import names_at
-from raclette.cli.output import (
-    Json,
-    console,
-    errors,
-    fail,
-    one_line_errors,
-    print_json,
-    print_table,
-    readable,
-)
+from raclette.cli.output import Json, console, errors, fail, one_line_errors, print_json, readable
 from raclette.cli.sending import Sender, gas_price_source, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Fee, Folder, From, Id, Rpc, Wait
 from raclette.cli.signing_commands import signs
 from raclette.cli.summaries import print_notes
+from raclette.cli.tables import print_table
 from raclette.cli.verified import Fingerprint, Reader, Verify, warn
 from raclette.ledgers.bank.directory import check_name
 from raclette.primitives.account_names import Meaning, Source, ranked

@@ -9,9 +9,10 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.keystores import accounts_of, ask_passphrase, new_passphrase
-from raclette.cli.output import Json, console, errors, one_line_errors, print_json, print_table
+from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.shared_options import Folder
 from raclette.cli.streams import result_stream
+from raclette.cli.tables import print_table
 from raclette.primitives.backup_words import FORMAT_1, words_of
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.key_import import key_if_backup_words, read_key

@@ -23,7 +23,8 @@ from typing import Annotated, Any, NamedTuple
 import typer
 
 from raclette.cli.commands import examples
-from raclette.cli.output import VERDICT_FAILED, Json, errors, one_line_errors, print_json, print_table
+from raclette.cli.output import VERDICT_FAILED, Json, errors, one_line_errors, print_json
+from raclette.cli.tables import print_table
 from raclette.primitives.errors import ConfigError
 from raclette.system.interpreters import python_command
 from raclette.system.usage import cpu_seconds_of_children

@@ -10,7 +10,8 @@ import typer
 
 from raclette.cli.benchmarks.commands import Seconds
 from raclette.cli.commands import examples
-from raclette.cli.output import Json, errors, one_line_errors, print_json, print_table
+from raclette.cli.output import Json, errors, one_line_errors, print_json
+from raclette.cli.tables import print_table
 
 # Number of slowest operations in the text output; JSON has all.
 SLOWEST_SHOWN = 12

@@ -17,7 +17,8 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli.commands import examples
-from raclette.cli.output import VERDICT_FAILED, Json, one_line_errors, print_json, print_table
+from raclette.cli.output import VERDICT_FAILED, Json, one_line_errors, print_json
+from raclette.cli.tables import print_table
 from raclette.deploy.cpu_readings import used_per
 from raclette.primitives.errors import ConfigError
 from raclette.system.interpreters import python_command

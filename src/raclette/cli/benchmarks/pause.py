@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from raclette.cli.commands import examples
-from raclette.cli.output import Json, errors, one_line_errors, print_json, print_table
+from raclette.cli.output import Json, errors, one_line_errors, print_json
+from raclette.cli.tables import print_table
 
 if TYPE_CHECKING:
     from raclette.deploy.local_network import LocalNetwork

@@ -11,7 +11,8 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.extras import need
-from raclette.cli.output import Json, errors, one_line_errors, print_json, print_table
+from raclette.cli.output import Json, errors, one_line_errors, print_json
+from raclette.cli.tables import print_table
 from raclette.primitives.errors import ConfigError
 
 # The goal: at least this fraction of Anvil's transfers per CPU second.

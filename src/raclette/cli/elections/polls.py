@@ -48,10 +48,11 @@ from raclette.cli.keystores import signing_key
 from raclette.cli.links import page_of
 from raclette.cli.options import given, refuse
 from raclette.cli.options import typed as typed_command
-from raclette.cli.output import Json, console, errors, one_line_errors, print_pairs, print_table
+from raclette.cli.output import Json, console, errors, one_line_errors, print_pairs
 from raclette.cli.sending import Sender, report_outcome
 from raclette.cli.shared_options import DEFAULT_RPC, Again, Csv, Folder, From, Id, Rpc, Wait
 from raclette.cli.signing_commands import signs
+from raclette.cli.tables import print_table
 from raclette.cli.verified import Fingerprint, Reader, Verify, warn
 from raclette.ledgers.poll.actions import Action, Commit, Open, Reveal, Vote
 from raclette.ledgers.poll.election import Election, commitment

@@ -16,9 +16,10 @@ import typer
 
 from raclette.cli.commands import examples
 from raclette.cli.extras import need
-from raclette.cli.output import Json, console, one_line_errors, print_json, print_table
+from raclette.cli.output import Json, console, one_line_errors, print_json
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import file_for
+from raclette.cli.tables import print_table
 from raclette.cli.values import read_values
 from raclette.primitives.errors import ConfigError
 from raclette.store.files import follow_link, write_file

@@ -9,19 +9,10 @@ from raclette.cli.commands import examples
 from raclette.cli.extras import DRAWING, need
 from raclette.cli.laboratory.violations import show_violations
 from raclette.cli.options import typed
-from raclette.cli.output import (
-    USAGE,
-    VERDICT_FAILED,
-    Json,
-    console,
-    fail,
-    one_line_errors,
-    print_json,
-    print_table,
-    remark,
-)
+from raclette.cli.output import USAGE, VERDICT_FAILED, Json, console, fail, one_line_errors, print_json, remark
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import PAGE, report_for, write_report
+from raclette.cli.tables import print_table
 from raclette.cli.values import read_values
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 

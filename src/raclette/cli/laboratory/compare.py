@@ -19,9 +19,10 @@ from raclette.cli.commands import examples
 from raclette.cli.extras import DRAWING, need
 from raclette.cli.laboratory.recommendations import network_settings, recommend, refuse_which_options
 from raclette.cli.options import given, refuse, typed
-from raclette.cli.output import USAGE, Json, console, fail, interrupted, one_line_errors, print_json, print_table
+from raclette.cli.output import USAGE, Json, console, fail, interrupted, one_line_errors, print_json
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import PAGE, report_for, write_report
+from raclette.cli.tables import print_table
 from raclette.cli.values import read_value
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.primitives.defaults import DEFAULT_PROTOCOL

@@ -30,7 +30,8 @@ import typer
 from raclette.cli.commands import examples
 from raclette.cli.laboratory.checked_lemmas import lemmas_to_json, show_lemmas
 from raclette.cli.laboratory.portability_checks import questions
-from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_errors, print_json, print_table, remark
+from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_errors, print_json, remark
+from raclette.cli.tables import print_table
 from raclette.cli.values import read_values
 from raclette.ledgers import LEDGERS, ledger_names, unknown_ledger
 from raclette.primitives.defaults import DEFAULT_PROTOCOL

@@ -36,11 +36,11 @@ from raclette.cli.output import (
     one_line_errors,
     print_json,
     print_pairs,
-    print_table,
     remark,
 )
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import file_for, folder_for
+from raclette.cli.tables import print_table
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.gc_tuning import importing

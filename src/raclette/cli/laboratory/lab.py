@@ -30,11 +30,11 @@ from raclette.cli.output import (
     interrupted,
     one_line_errors,
     print_json,
-    print_table,
     remark,
 )
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import folder_for
+from raclette.cli.tables import print_table
 from raclette.primitives.errors import ConfigError
 
 if TYPE_CHECKING:

@@ -16,7 +16,8 @@ import typer
 from raclette.chain.presets import SAMPLE_ACCOUNTS
 from raclette.cli.commands import examples
 from raclette.cli.laboratory.load import ClosedLoop, percentiles
-from raclette.cli.output import Json, console, one_line_errors, print_json, print_table
+from raclette.cli.output import Json, console, one_line_errors, print_json
+from raclette.cli.tables import print_table
 from raclette.deploy.cpu_readings import used_per
 from raclette.deploy.local_network import LocalNetwork, NetworkPlan
 from raclette.ledgers import unknown_ledger

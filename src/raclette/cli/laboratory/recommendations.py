@@ -10,9 +10,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from raclette.cli.options import refuse
-from raclette.cli.output import USAGE, console, errors, fail, interrupted, print_json, print_table
+from raclette.cli.output import USAGE, console, errors, fail, interrupted, print_json
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import PAGE, write_report
+from raclette.cli.tables import print_table
 
 if TYPE_CHECKING:
     from raclette.lab.compare import Comparison

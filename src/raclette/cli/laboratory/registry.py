@@ -9,7 +9,8 @@ import typer
 from pydantic_core import PydanticUndefined
 
 from raclette.cli.commands import examples
-from raclette.cli.output import Json, one_line_errors, print_json, print_table
+from raclette.cli.output import Json, one_line_errors, print_json
+from raclette.cli.tables import print_table
 from raclette.ledgers import BUILT_IN, LEDGERS, ledger_names, traits_of
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.protocols import MINING_RULES, PROTOCOLS, find_protocol, protocol_names

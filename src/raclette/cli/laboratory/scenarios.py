@@ -43,12 +43,12 @@ from raclette.cli.output import (
     one_line_errors,
     print_json,
     print_pairs,
-    print_table,
     remark,
 )
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import SCENARIO, report_for, write_report
 from raclette.cli.summaries import print_notes
+from raclette.cli.tables import print_table
 from raclette.cli.values import read_values
 from raclette.primitives.gc_tuning import importing
 from raclette.system.shell import command_line

@@ -54,9 +54,9 @@ from raclette.cli.output import (
     one_line_errors,
     print_json,
     print_pairs,
-    print_table,
 )
 from raclette.cli.results import file_for
+from raclette.cli.tables import print_table
 from raclette.cli.values import read_parameters
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError, Misuse

@@ -40,10 +40,10 @@ from raclette.cli.output import (
     interrupted,
     one_line_errors,
     print_json,
-    print_table,
     remark,
 )
 from raclette.cli.results import PAGE, folder_for, write_report
+from raclette.cli.tables import print_table
 from raclette.primitives.errors import ConfigError
 
 if TYPE_CHECKING:

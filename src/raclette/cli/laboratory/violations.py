@@ -3,7 +3,8 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from raclette.cli.output import console, print_table, remark
+from raclette.cli.output import console, remark
+from raclette.cli.tables import print_table
 
 
 def show_violations(violations: Sequence[Mapping[str, Any]]) -> None:

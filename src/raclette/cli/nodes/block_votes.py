@@ -10,7 +10,8 @@ from typing import Any
 
 from raclette.cli.names import names_at
 from raclette.cli.nodes.committees import print_block_committees
-from raclette.cli.output import console, print_table, readable, short
+from raclette.cli.output import console, readable, short
+from raclette.cli.tables import print_table
 from raclette.primitives.keys import checksum_address, parse_address
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet

@@ -15,8 +15,9 @@ from rich.text import Text
 
 from raclette.cli.commands import examples
 from raclette.cli.connection import at_node
-from raclette.cli.output import REFUSED, Json, console, fail, one_line_errors, print_json, print_table, readable
+from raclette.cli.output import REFUSED, Json, console, fail, one_line_errors, print_json, readable
 from raclette.cli.shared_options import DEFAULT_RPC, Rpc
+from raclette.cli.tables import print_table
 from raclette.rpc import committee_texts as texts
 from raclette.rpc.errors import METHOD_NOT_FOUND
 from raclette.wallet.client import RpcClient

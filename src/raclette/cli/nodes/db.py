@@ -28,9 +28,10 @@ from raclette.cli.commands import examples
 from raclette.cli.formatting import format_utc
 from raclette.cli.nodes.check_workers import Jobs, plan_check
 from raclette.cli.nodes.inspection import call_node
-from raclette.cli.output import STORE, Json, console, one_line_errors, print_json, print_table
+from raclette.cli.output import STORE, Json, console, one_line_errors, print_json
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Rpc
+from raclette.cli.tables import print_table
 from raclette.compiler.machine_code import disable_compiled_code
 from raclette.ledgers import ledger_of
 from raclette.live.config import NodeConfigFile, load_config

@@ -26,7 +26,8 @@ from raclette.cli.commands import examples
 from raclette.cli.laboratory.load import ClosedLoop, percentiles
 from raclette.cli.names import names_at
 from raclette.cli.nodes.timeline import Timeline
-from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_errors, print_json, print_table
+from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_errors, print_json
+from raclette.cli.tables import print_table
 from raclette.deploy.local_network import LocalNetwork, LocalNode, NetworkPlan, ProcessFailed
 from raclette.ledgers import ledger_of, traits, traits_of, unknown_ledger
 from raclette.ledgers.samples import Demand, sample_parameters, sample_transactions, sample_turns_of

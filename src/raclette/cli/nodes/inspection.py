@@ -36,12 +36,12 @@ from raclette.cli.output import (
     one_line_errors,
     print_json,
     print_pairs,
-    print_table,
     readable,
     remark,
     short,
 )
 from raclette.cli.shared_options import DEFAULT_RPC, Folder, Rpc
+from raclette.cli.tables import print_table
 from raclette.node.health.condition_rules import IN_DOUBT
 from raclette.node.health.conditions import HEALTHY, LEVEL, ROLES
 from raclette.primitives.errors import ConfigError

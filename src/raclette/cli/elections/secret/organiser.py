@@ -37,11 +37,12 @@ from raclette.cli.elections.secret.preview import ballot_lines, confirm_links
 from raclette.cli.elections.secret.results import Named, describe_next_step, describe_turnout, report, warn_if_local
 from raclette.cli.elections.secret.terms import Links, Threshold, Trustees
 from raclette.cli.elections.secret.voter_list import read_members
-from raclette.cli.output import Json, one_line_errors, print_json, print_table
+from raclette.cli.output import Json, one_line_errors, print_json
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Csv, Folder, From, Rpc
 from raclette.cli.signing_commands import signs
 from raclette.cli.summaries import print_notes
+from raclette.cli.tables import print_table
 from raclette.cli.verified import warn
 from raclette.ledgers.poll.belenios.ballots import VERSION, Question
 from raclette.ledgers.poll.limits import WEIGHT_MAX

@@ -11,8 +11,9 @@ from urllib.parse import urlsplit
 import typer
 
 from raclette.chain.presets import is_sample
-from raclette.cli.output import console, print_json, print_pairs, print_table, readable
+from raclette.cli.output import console, print_json, print_pairs, readable
 from raclette.cli.progress_bars import progress_bar
+from raclette.cli.tables import print_table
 from raclette.cli.verified import warn
 from raclette.ledgers.poll.results import Result, results_of
 from raclette.ledgers.poll.secret.electorate import electorate_lines
