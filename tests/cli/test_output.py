@@ -4,7 +4,7 @@ from io import StringIO
 
 import pytest
 
-from raclette.cli import output
+from raclette.cli import output, tables
 from raclette.cli.tables import PHRASES, column_widths
 
 NAMES = ["name", "ballot-double-spenders"]
@@ -28,7 +28,8 @@ def table(monkeypatch: pytest.MonkeyPatch, columns: str) -> list[str]:
         monkeypatch.setenv("COLUMNS", columns)
     out = StringIO()
     monkeypatch.setattr(output, "console", type(output.console)(file=out))
-    output.print_table("", ("name", "what it shows"), [(NAMES[1], WORDS[1] + " [red]" + " and more" * 20)])
+    monkeypatch.setattr(tables, "console", output.console)
+    tables.print_table("", ("name", "what it shows"), [(NAMES[1], WORDS[1] + " [red]" + " and more" * 20)])
     return out.getvalue().splitlines()
 
 

@@ -564,14 +564,14 @@ def counted(*arguments, **named):
 setattr(owner, name, counted)
 app(sys.argv[4:])
 """
-SWAP = "raclette.live.database_swap"
+SWAP = "raclette.deploy.database_replacement"
 STEPS = {
     "download": ("raclette.live.transport.snapshot_source:Download", "_take", 3),
     "verification": ("raclette.node.snapshot_verification", "nodes_of_state", 1),
     "state": ("raclette.node.snapshot_install", "put_genesis", 1),
     "before-renames": (SWAP, "sync_folder", 1),
     "between-renames": (SWAP, "sync_folder", 2),
-    "after-renames": (SWAP, "sync_folder", 3),
+    "after-renames": ("raclette.live.database_swap", "sync_folder", 1),
     "cleanup": ("raclette.deploy.state_sync", "discard_downloads", 1),
 }
 QUICK = ("download", "between-renames")

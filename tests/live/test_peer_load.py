@@ -63,7 +63,7 @@ def test_status_names_the_author_of_a_flood_and_not_its_bridge():
 
     info = uvloop.run(story())
     (detail,) = (one["detail"] for one in info["conditions"] if one["name"] == "faulty-validator")
-    assert re.fullmatch(rf"validator {flooder.id.hex()[:16]} \(node 2\) floods [^;]* 4\d % of a core", detail)
+    assert re.fullmatch(rf'validator {flooder.id.hex()[:16]} "node 2" floods [^;]* 4\d % of a core', detail)
     assert all(
         link["cpu_percent"] and link["bytes_received"] > 200 * 64 and link["bytes_sent"] for link in info["links"]
     )

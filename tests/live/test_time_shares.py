@@ -15,6 +15,7 @@ from live_stubs import StubGate, StubHost, linked, stopped, until
 
 from raclette.chain.genesis import Genesis
 from raclette.ledgers.bank.samples import sample_transfers
+from raclette.live import frame_checks
 from raclette.live.frame_checks import FrameScheduler
 from raclette.live.frame_opening import CLAIMS_PER_SLICE, Faulty, FrameOpener
 from raclette.live.peer_load import Load
@@ -153,3 +154,20 @@ def test_claims_of_a_large_frame_are_verified_in_slices_before_it_is_released(is
     assert verified == claims
     assert max(later - earlier for earlier, later in pairwise([*counts, len(claims)])) == CLAIMS_PER_SLICE
     assert opened == Faulty("bad-signature", frame) if is_forged else isinstance(opened, Parcel)
+
+
+def test_validators_work_outside_the_lanes_has_a_budget_of_its_own(monkeypatch):
+    monkeypatch.setattr(frame_checks.time, "monotonic", lambda: 1.0)  # no budget is refilled
+    scheduler, done = FrameScheduler(StubGate(), None, None, None, None, VALIDATORS, threads=0), Counter()
+    for peer in [b"liar"] * 200 + [b"honest"]:
+        scheduler.do_within_budget(peer, lambda peer=peer: (burn(0.001), done.update([peer])))
+    assert done[b"liar"] <= 51
+    assert done[b"honest"] == 1
+
+
+def test_reconnecting_does_not_hide_a_validators_load():
+    scheduler = FrameScheduler(CostlyGate(), None, None, lambda *_: 0.0, None, VALIDATORS, threads=0)
+    for _ in range(3):
+        scheduler.receive(b"liar", Lane.CONSENSUS, b"vote:1000")
+        scheduler.forget(b"liar")
+    assert scheduler.cpu_seconds()[b"liar"].unexplained >= 0.003

@@ -23,7 +23,7 @@ from waiting import run_steadily
 
 from raclette.exams.transport import Listener
 from raclette.live.transport import link, tls
-from raclette.live.transport.contract import ChainIdentity, PeerAddress, PeerHello, Role
+from raclette.live.transport.contract import ChainIdentity, PeerAddress, PeerHello, Role, Service
 from raclette.live.transport.controls import (
     Greeting,
     decode_control,
@@ -529,6 +529,26 @@ def test_a_peer_over_its_rate_is_read_more_slowly_and_loses_nothing(limits: Tran
             alice.send((bob.node_id,), Lane.TRANSACTIONS, bytes(10_000), "flood")
         await at_bob.until(lambda: len(at_bob.frames) == 600, "everything arrives")
         assert loop.time() - begun > 0.3  # 6 MB, of which 4 MB at once, at 4 MB/s
+        await alice.stop()
+        await bob.stop()
+
+    run(story)
+
+
+def test_frames_that_take_no_turn_are_read_at_a_small_part_of_the_rate() -> None:
+    async def story() -> None:
+        alice, at_alice = transport_for(1), Listener()
+        bob = transport_for(2)
+        await alice.start(at_alice)
+        await bob.start(Listener())
+        alice.want(address_of(bob))
+        await at_alice.until(lambda: bool(at_alice.up) and bool(bob.links()), "linked")
+        loop = asyncio.get_running_loop()
+        begun = loop.time()
+        for _ in range(35):
+            alice.send((bob.node_id,), Lane.BLOCKS, bytes(100_000), "flood", Service.TRACKER)
+        await until(lambda: bob.links()[0].bytes_received > 3_500_000, "everything arrives")
+        assert loop.time() - begun > 0.3  # 3.5 MB, of which 2 MiB at once, at 2 MiB/s
         await alice.stop()
         await bob.stop()
 

@@ -30,6 +30,7 @@ LISTED = {file for files in PARTS.values() for file in files}
 ON_USE = (
     "cli/sample_network.py",
     "deploy/network_folders.py",
+    "node/consensus/time_bounds.py",
     "deploy/windows_limits.py",
     "explorer/",
     "live/faucet/coin_payments.py",

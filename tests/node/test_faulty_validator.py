@@ -380,3 +380,10 @@ def test_bytes_of_a_header_in_place_of_a_message_do_not_hide_its_block_from_an_o
     cluster.run(50)
     assert hidden
     assert cluster.node(4).chain.finalized.number == height + 1
+
+
+def test_ration_for_a_suspicion_does_not_hide_a_proven_fault():
+    cluster = Cluster().start()
+    blame(cluster, 1, "flood")
+    blame(cluster, 1, "bad-signature", times=1)
+    assert cluster.node(0).view.facts().wrongdoers == {key(cluster, 1): "bad-signature"}

@@ -63,6 +63,8 @@ BACKGROUND_SECONDS = 0.001
 BACKGROUND_SECONDS_MAX = 1.0
 # Interval at which a peer's exemption is rechecked, since validators change.
 EXEMPTION_SECONDS = 10.0
+# A validator's budget for work outside the lanes. The burst covers the addresses of the largest validator set.
+_VALIDATOR_LIMITS = BudgetLimits(network_burst=0.05, network_share=0.01, total_burst=math.inf)
 
 
 @dataclass(slots=True, eq=False)
@@ -89,7 +91,7 @@ class _Backlog:
     lane_orders: Iterator[tuple[Lane, ...]] = field(default_factory=lambda: cycle(TURNS))
     size: int = 0  # bytes in the lanes' `frames`
     count: int = 0  # frames in `lanes` or being processed
-    seconds: float = 0.0  # the CPU time of its frames since it has connected
+    seconds: float = 0.0  # the CPU time of its frames
     credited_s: float = 0.0  # the part of it that a credit has covered
     paused: bool = False  # the transport does not read from the peer
     gone: bool = False  # the peer has disconnected
@@ -156,6 +158,7 @@ class FrameScheduler:
         self._report_fault = report_fault
         self._peers = peers
         self._budget = PeerBudget(limits or BudgetLimits(), time.monotonic)
+        self._validator_budget = PeerBudget(_VALIDATOR_LIMITS, time.monotonic)
         # Network -> its backlogs in the background. The first network is next.
         self._background: OrderedDict[str, deque[_Backlog]] = OrderedDict()
         self._background_timer: asyncio.TimerHandle | None = None
@@ -165,6 +168,7 @@ class FrameScheduler:
         self._open_scheduled = False  # a call of `_open_next_on_loop` is pending
         self._suspended = False  # see `hold`
         self._backlogs: dict[bytes, _Backlog] = {}
+        self._departed: dict[bytes, _Backlog] = {}  # of unlinked validators, so that reconnecting hides no load
         # Has the peers that wait for a job. A peer stays there if its lanes become busy or it moves to the background;
         # `_next_job` skips it then.
         self._shares = TimeShares()
@@ -176,6 +180,8 @@ class FrameScheduler:
         backlog = self._backlogs.get(peer)
         if backlog is None:
             backlog = self._backlogs[peer] = _Backlog(peer, network="")
+            if (earlier := self._departed.pop(peer, None)) is not None:
+                backlog.seconds, backlog.credited_s = earlier.seconds, earlier.credited_s
         # Look up a new peer's network, and check from time to time that an exempt peer is still a validator.
         if not backlog.network and (now := time.monotonic()) - backlog.looked_up >= EXEMPTION_SECONDS:
             backlog.network, backlog.looked_up = self._peers.network(peer), now
@@ -198,14 +204,16 @@ class FrameScheduler:
             self._dispatch()
 
     def do_within_budget(self, peer: bytes, work: Callable[[], None]) -> None:
-        """Run `work` for a peer at once and charge its CPU time; skip it if the peer's network is over budget."""
+        """Run `work` for a peer at once and charge its CPU time; skip it if the peer is over budget.
+
+        Such work takes no turn, so even a validator has a budget for it, which no other peer can spend.
+        """
         network = self._peers.network(peer)
-        if network and self._budget.is_spent(network):
-            return
-        started = time.thread_time()
-        work()
-        if network:
-            self._budget.charge(network, time.thread_time() - started)
+        budget, account = (self._budget, network) if network else (self._validator_budget, peer.hex())
+        if not budget.is_spent(account):
+            started = time.thread_time()
+            work()
+            budget.charge(account, time.thread_time() - started)
 
     def forget(self, peer: bytes) -> None:
         """Discard a disconnected peer's frames."""
@@ -214,6 +222,8 @@ class FrameScheduler:
             backlog.gone = True
             # A non-validator's id is free to replace, and its network's budget outlasts the link instead.
             self._shares.leave(peer, keeps_account=not backlog.network)
+            if not backlog.network:
+                self._departed[peer] = backlog
             for queue in backlog.lanes:
                 queue.frames.clear()
                 if queue.opening is not None and not queue.is_busy:  # a busy one is charged when its work ends
@@ -239,8 +249,9 @@ class FrameScheduler:
         return frozenset(peer for peer, backlog in self._backlogs.items() if backlog.count)
 
     def cpu_seconds(self) -> dict[bytes, Load]:
-        """Return the time of opening and handling each peer's frames, since it has connected."""
-        return {peer: Load(one.seconds, one.seconds - one.credited_s) for peer, one in self._backlogs.items()}
+        """Return the time of opening and handling each peer's frames; for a non-validator, since it has connected."""
+        backlogs = self._departed | self._backlogs
+        return {peer: Load(one.seconds, one.seconds - one.credited_s) for peer, one in backlogs.items()}
 
     def close(self) -> None:
         """Discard all frames and stop the threads and the signature process."""

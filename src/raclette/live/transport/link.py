@@ -28,7 +28,7 @@ from typing import Protocol, cast
 
 from raclette.live.addresses import network_of, plain_ip
 from raclette.live.clock import measure_offset
-from raclette.live.transport.contract import ChainIdentity, PeerAddress, PeerHello
+from raclette.live.transport.contract import ChainIdentity, PeerAddress, PeerHello, Service
 from raclette.live.transport.controls import (
     UNKNOWN_KIND,
     Control,
@@ -72,6 +72,9 @@ PINGS_PER_SECOND_MAX = 300
 
 # The rate limit charges this many extra frames for one of an unknown kind, which is useless but takes time to read.
 UNKNOWN_COST = 19
+# Only the node's frames wait for their sender's share of the time. So a byte of any other frame counts 32 times.
+UNSCHEDULED_COST = 31
+_NODE_TAGS = frozenset(tag for tag, (service, _) in TAGS.items() if service is Service.NODE)
 
 # A link collects this many received bytes before it charges them to the shared rate limit of the peer's IP network.
 COUNTED_BYTES = 64 * KIBIBYTE
@@ -210,11 +213,12 @@ class Link(asyncio.Protocol):
         if self._reader.is_inside_frame:
             self._count_progress(self._frame_began, len(data))
         # `frame_cost` counts the completed frames for the rate limit, with a surcharge for unknown kinds.
-        frame_cost, was_inside_frame = 0, self._reader.is_inside_frame
+        frame_cost, unscheduled_bytes, was_inside_frame = 0, 0, self._reader.is_inside_frame
         try:
             # A frame's tag byte marks it as the transport's own (CONTROL_TAG), or names its receiver and lane (TAGS).
             for tag, payload in self._reader.feed(data):
                 frame_cost += 1
+                unscheduled_bytes += 0 if tag in _NODE_TAGS else len(payload)
                 if tag == CONTROL_TAG:
                     frame_cost += 0 if self._on_control(payload) else UNKNOWN_COST
                 elif self.state is State.OPENING:
@@ -232,7 +236,7 @@ class Link(asyncio.Protocol):
         # Unless the data only continued an earlier frame, any unfinished frame began with it.
         if frame_cost or not was_inside_frame:
             self._frame_began = self.received_at
-        self._charge(len(data), frame_cost)
+        self._charge(len(data), frame_cost, surcharge=UNSCHEDULED_COST * unscheduled_bytes)
 
     def pause_writing(self) -> None:
         """Stop writing while the socket's buffer is full."""
@@ -522,12 +526,12 @@ class Link(asyncio.Protocol):
             if self._transport is not None and not self._transport.is_closing():
                 self._transport.resume_reading()
 
-    def _charge(self, size: int, frames: int) -> None:
+    def _charge(self, size: int, frames: int, surcharge: int) -> None:
         """Charge the token buckets (one second's worth each); pause reading while one is overdrawn."""
         limits = self._owner.limits
         elapsed_s, self._refilled_at = self.received_at - self._refilled_at, self.received_at
         bytes_rate, frames_rate = limits.inbound_bytes_per_second, limits.inbound_frames_per_second
-        self._byte_tokens = min(bytes_rate, self._byte_tokens + elapsed_s * bytes_rate) - size
+        self._byte_tokens = min(bytes_rate, self._byte_tokens + elapsed_s * bytes_rate) - size - surcharge
         self._frame_tokens = min(frames_rate, self._frame_tokens + elapsed_s * frames_rate) - frames
         # A negative balance takes this many seconds to refill. The peer's network has a further, shared limit.
         peer_wait = max(-self._byte_tokens / bytes_rate, -self._frame_tokens / frames_rate)

@@ -22,7 +22,7 @@ class Rations:
     def __init__(self) -> None:
         self._scores = Scores(reader=None, limits=ScoreLimits(ban_max=ScoreLimits().ban_first))  # no ration doubles
         self._ends: dict[bytes, int] = {}  # validator -> the end of its ration, until `expire` removes it
-        self._reasons: dict[bytes, str] = {}  # rationed validator -> the fault that has started its ration
+        self._reasons: dict[bytes, str] = {}  # rationed validator -> its latest proven fault, or else a suspicion
         self.counts: Counter[str] = Counter()  # suspicions by reason
 
     def __contains__(self, peer: bytes) -> bool:
@@ -36,6 +36,8 @@ class Rations:
         """
         self.counts[reason] += 1
         if peer in self._ends:
+            if reason not in SUSPICIONS:  # a ration for a mere suspicion must not hide a proven fault
+                self._reasons[peer] = reason
             return 0
         length = self._scores.penalise(now, peer, reason).ban
         self._scores.take_batch()  # nothing is stored
@@ -58,7 +60,7 @@ class Rations:
         self._reasons.pop(peer, None)
 
     def wrongdoers(self) -> dict[bytes, str]:
-        """Return the validators whose ration began with a fault that no liar can provoke, each with its reason."""
+        """Return the rationed validators with a fault that no liar can provoke, each with its reason."""
         return {peer: reason for peer, reason in self._reasons.items() if reason not in SUSPICIONS}
 
     def expire(self, now: int) -> None:
