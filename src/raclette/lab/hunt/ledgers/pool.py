@@ -158,11 +158,11 @@ class PoolModel:
         if len(rivals) > 1 or not all(self._outbids(sent, price, entry) for entry in rivals):
             return False
         own = [entry for entry in _without(self.in_lanes, rivals) if entry.sender == new.sender]
-        if not new.is_loose and not self._fits_lane(new, own, standing):
+        if not new.is_loose and not self._is_nonce_in_range(new):
             return False
         # Make room, first within the sender's limits and then within the pool's. `evicted` includes `displaced`, but
         # not the replaced rival.
-        displaced = self._displaced_by(new, own)
+        displaced = self._displaced_by(new, own, standing)
         evicted = None if displaced is None else self._evicted_by(new, rivals, displaced)
         if evicted is None:
             return False
@@ -181,7 +181,12 @@ class PoolModel:
         return True
 
     def _outbids(self, sent: Sent, price: int, rival: PoolEntry) -> bool:
-        """Return whether `price` exceeds the rival's, and it or both of the order's fees rise by `price_bump`."""
+        """Return whether `price` exceeds the rival's, and it or both of the order's fees rise by `price_bump`.
+
+        Against a rival below the base fee, paying that fee suffices.
+        """
+        if self._price(rival) < self._ledger.base_fee <= price:
+            return True
         percent, new, old = 100 + self._limits.price_bump, sent.order, rival.sent.order
         raises_both = (
             isinstance(new, Order)
@@ -193,26 +198,25 @@ class PoolModel:
         )
         return price > self._price(rival) and (raises_both or 100 * price >= self._price(rival) * percent)
 
-    def _fits_lane(self, new: PoolEntry, own: Sequence[PoolEntry], standing: Standing) -> bool:
-        """Return whether the nonce is in range, and the sender can pay for `new` and its `own` other transactions."""
-        is_nonce_in_range = (
-            self._ledger.next_nonce(new.sender)
-            <= new.nonce
-            <= self.first_missing_nonce(new.sender) + self._limits.gap_max
-        )
-        return is_nonce_in_range and sum(entry.cost for entry in (*own, new)) <= standing.funds
+    def _is_nonce_in_range(self, new: PoolEntry) -> bool:
+        highest = self.first_missing_nonce(new.sender) + self._limits.gap_max
+        return self._ledger.next_nonce(new.sender) <= new.nonce <= highest
 
     def _closes_gap(self, new: PoolEntry, later: PoolEntry) -> bool:
         """Return whether `new` has its sender's first missing nonce, for which `later` waits."""
         return not new.is_loose and self.first_missing_nonce(new.sender) == new.nonce < later.nonce
 
-    def _displaced_by(self, new: PoolEntry, own: Sequence[PoolEntry]) -> list[PoolEntry] | None:
-        """Return which of the sender's `own` transactions must go to keep the per-sender limits; None to refuse `new`.
+    def _displaced_by(self, new: PoolEntry, own: Sequence[PoolEntry], standing: Standing) -> list[PoolEntry] | None:
+        """Return which of the sender's `own` transactions must go to keep its limits and funds; None to refuse `new`.
 
         The highest nonces go first, and only if `new` closes a gap before them.
         """
         staying, displaced = sorted(own, key=lambda entry: entry.nonce), []
-        while len(staying) >= self._limits.sender_count_max or size_of((*staying, new)) > self._limits.sender_bytes_max:
+        while (
+            len(staying) >= self._limits.sender_count_max
+            or size_of((*staying, new)) > self._limits.sender_bytes_max
+            or (not new.is_loose and sum(entry.cost for entry in (*staying, new)) > standing.funds)
+        ):
             if not staying or not self._closes_gap(new, staying[-1]):
                 return None
             displaced.append(staying.pop())
