@@ -102,7 +102,7 @@ def test_accepted_transaction_returns_when_its_funding_is_mined_again() -> None:
     won = extend(extend(node.chain.genesis))
     assert keccak256(wages) in node.mempool
     node.transactions.doubt([(rent, "insufficient-funds")])
-    node.handle(Fired(now + SECOND, "transactions/sweep"))
+    node.handle(Fired(now + SECOND, "transactions/doubts"))
     assert rent.hash not in node.mempool
     extend(won, wages)
     node.handle(Fired(now + 2 * SWEEP_INTERVAL, "transactions/sweep"))

@@ -91,6 +91,7 @@ def test_voided_transactions_depose_no_leader_and_leave_the_pools_at_once():
     pool_voided(cluster, range(4), senders=1, count=100)
     for index in range(4):
         cluster.inject(index, (index + 1) % 4, wire.encode_status(cluster.node(index).sync.own_status()))
+    cluster.run(0)
     assert [len(cluster.node(index).mempool) for index in range(4)] == [0] * 4
     assert not any(sent.kind == "view-change" for _, sent in cluster.run(9_000).sent)
 
