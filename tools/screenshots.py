@@ -42,7 +42,7 @@ def write_findings(folder: Path) -> None:
         )
 
     unchecked = "--without certificates --without view-quorum"
-    run(f"hunt pbft --mutant P1 --tactic rivals --first 456 --seeds 1 --out fork {unchecked}")
+    run(f"hunt pbft --mutant P1 --tactic rivals --first 444 --seeds 1 --out fork {unchecked}")
     run("hunt pbft --replay fork/replay.json --page fork.html")
     run("new protocol faulty")
     source = folder / "faulty.py"

@@ -133,7 +133,7 @@ def test_readme_example_is_a_fork_told_in_few_lines(tmp_path):
     words = [sys.executable, "-m", "raclette", *command.split()]
     lines = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, check=True).stdout.splitlines()
     assert len(lines) <= 15
-    assert "Fork: r2 finalised A and r1 finalised B, both at height 1." in lines
+    assert "Fork: r2 finalised A and r3 finalised B, both at height 1." in lines
     assert "The quorums {r2, r3} and {r0, r1} share no replica." in lines
     assert len(check_screen(read_replay(tmp_path / "fork/replay.json", "pbft")).events) == 5
 

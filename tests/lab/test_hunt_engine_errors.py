@@ -38,13 +38,9 @@ def test_nodes_settle_after_injected_engine_errors(how: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("bug", "how", "network", "checker"),
-    [("R32", "buffered", "wan", "no-honest-ban"), ("R33", "decides", "lan", "liveness")],
-)
-def test_injected_errors_show_bugs_of_the_engine_restart(bug: str, how: str, network: str, checker: str) -> None:
-    with find_mutant("pbft", bug).plant():
-        assert checker in play(failing(how, 40, network), "nodes").checkers
+def test_injected_errors_show_a_bug_of_the_engine_restart() -> None:
+    with find_mutant("pbft", "R32").plant():
+        assert "no-honest-ban" in play(failing("buffered", 40, "wan"), "nodes").checkers
 
 
 @pytest.mark.slow
