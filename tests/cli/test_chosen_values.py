@@ -145,5 +145,5 @@ def test_every_surface_answers_whatever_a_validator_chose(tmp_path, shell, seed,
             send(Lane.CONSENSUS, encode_status(claim))
             eventually(lambda: any(peer.height == LARGEST for peer in honest.node.view.peers()), "the claim")
             ask_everything(net, shell, "0x" + transaction.hex())
-            net.agree([0, 1, 2], "remove", net.id(3))
+            net.agree([0, 1, 2], "remove", net.id(3)[2:18])  # as the status prints it
             net.await_term(1, 0, 1, 2)

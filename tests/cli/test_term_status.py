@@ -84,7 +84,7 @@ def test_commands_and_metrics_follow_a_change(tmp_path, shell):
         first, second = (
             page(net, 2, f"/block/{term.base.number}") for term in net.running[2].node.view.terms().all[1:]
         )
-        assert re.search(r"ends term 0\..* added; \S+ removed; \S+ removed\..* of 4 votes; 3 are needed", first)
+        assert re.search(r"ends term 0\..* added(; [0-9a-f]{16}( \S+)? removed){2}\..* of 4 votes; 3 are needed", first)
         assert re.search(r"ends term 1\..* rules: 1 → 2\..* of 3 votes; 2 are needed", second)
         assert re.search(r"has stopped: .* 2 \(current\) .* 2 of 3 0 .* genesis 4 3 of 4", page(net, 2, "/consensus"))
         eventually(lambda: "upgrade-needed" in conditions(net, 2), "the condition")

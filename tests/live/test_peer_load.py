@@ -44,6 +44,7 @@ def test_status_names_the_author_of_a_flood_and_not_its_bridge():
         for sender in (flooder, bridge):
             sender.transport.want(address_of(transport))
         await until(lambda: len(node.links) == 2, "both links")
+        await until(lambda: flooder.transport.links() and bridge.transport.links(), "their other ends")
         for number in range(400):
             frame = liar.blocks.frame(core.own_commit(0, 10**6 + number, bytes(32), core.me), public=False)
             (flooder, bridge)[number % 2].transport.send((node.node_id,), Lane.CONSENSUS, frame, "commit")

@@ -4,6 +4,7 @@ import pytest
 
 from raclette.node.health.health_facts import evidence_of, facts_of
 from raclette.node.host import Transmit
+from raclette.node.wire import ConsensusMessage
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.rpc.methods.terms import summarise_term
 from raclette.sim.config import SimConfig, Workload
@@ -79,6 +80,33 @@ def test_honest_validator_is_never_named(protocol, options):
         world.run_until(second * SECOND)
         assert [named_by(world, index) for index in range(3)] == [[]] * 3, second
     assert world.hosts[0].node.chain.finalized.number > 20
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("act", "named"), [("replays another's vote", []), ("shuns a backup", []), ("sends no COMMIT", [0])]
+)
+def test_only_the_liar_can_be_named(act, named, monkeypatch):
+    def alter(liar, now, effects):
+        for effect in effects:
+            if isinstance(effect, Transmit) and act == "shuns a backup":
+                yield effect._replace(peers=tuple(peer for peer in effect.peers if peer != world.hosts[3].node_id))
+            elif not (isinstance(effect, Transmit) and effect.kind == "commit" and act == "sends no COMMIT"):
+                yield effect
+
+    monkeypatch.setattr(omit.Omit, "alter_effects", lambda *arguments: tuple(alter(*arguments)))
+    parameters = {"tenure_ms": 60_000} if act == "shuns a backup" else {}
+    world = world_of("pbft", 70, gap_ms=300, liars={0: LiarSpec.of("omit")}, parameters=parameters)
+    world.run_until(2 * SECOND)
+    witness, victim = world.hosts[2].node, world.hosts[3].node
+    core, seen = victim.engine.inner.core, set()
+    vote = ConsensusMessage(core.own_commit(0, 1, witness.chain.canonical(1).hash, core.me), None, False)
+    for tenth in range(20, 700):
+        world.run_until(tenth * SECOND // 10)
+        for _ in range(10 * (act == "replays another's vote")):
+            witness.blocks.received(world.hosts[0].node_id, vote)
+        seen.update(named_by(world, 2))
+    assert sorted(seen) == named
 
 
 def test_one_validator_of_four_cannot_cause_doubt_by_naming_a_later_term():

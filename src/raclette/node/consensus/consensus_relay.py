@@ -59,8 +59,8 @@ class ConsensusRelay:
         message, short_ids, public = parsed
         author = author_of(message)
         self.relayed += author not in (None, peer)
-        if author is not None:
-            self.turnout.hear(self._out.now, author, message)
+        if author == peer:
+            self.turnout.hear(self._out.now, peer, message)
         if not carries_block(message):
             if not public or self._gossip.admits_statement(peer, message):
                 self._port.enqueue(Received(self._out.now, peer, message), straight=not public)

@@ -14,8 +14,8 @@ from raclette.node.peers.links import Links
 from raclette.primitives.units import SECOND
 from raclette.protocols.terms import TermsEngine
 
-# A validator may miss polls for so many seconds in which blocks become final. That outlasts a `pbft` tenure, for which
-# an honest replica may stand aside. A long poll counts as a third of that, since a single vote may be lost.
+# A validator may miss polls for so many seconds in which blocks become final. A long poll counts as a third of that,
+# since a single vote may be lost.
 MISSED_SECONDS = 30
 _POLL_NS = 1 * SECOND
 # Votes that are sampled of each author in that time. An honest one may be for a block that was given up.
@@ -34,16 +34,20 @@ class Turnout:
         # The final height when each validator's vote last counted. Only a later block counts next, so no replay does.
         self._counted_at: dict[bytes, int] = {}
         self._missed: Counter[bytes] = Counter()  # seconds
+        # The view in which each validator began to miss polls, if that is at most f views ago. A Byzantine primary can
+        # keep an honest replica from voting.
+        self._excused_since: dict[bytes, int] = {}
         self._busy_seconds = self._final = 0  # this poll's seconds with a new final block, and the last such block
 
     def hear(self, now: int, author: bytes, message: Message) -> None:
-        """Sample a message that is known to be from `author`."""
+        """Sample a message that its `author` has sent directly. Replays by others could crowd out its new votes."""
         if not isinstance(engine := self._port.engine, TermsEngine):
             return
         if now - self._sampled_since >= _POLL_NS:
             self._sampled_since = now
             self._count_samples(engine)
-        if len(self._samples[author]) < _SAMPLES_MAX and counts_as_vote(message) and not carries_block(message):
+        is_vote = counts_as_vote(message) and message.kind != "prepare"  # PREPAREs alone finalise nothing
+        if is_vote and len(self._samples[author]) < _SAMPLES_MAX and not carries_block(message):
             # After term 0, a message is in an envelope.
             block_hash = getattr(getattr(message, "inner", message), "block_hash", None)
             if isinstance(block_hash, bytes):
@@ -52,6 +56,7 @@ class Turnout:
     def abstainers(self) -> tuple[bytes, ...]:
         """Return the linked validators that have missed `MISSED_SECONDS` and not voted since, in order of their ids."""
         missing = (one for one, seconds in self._missed.items() if seconds >= MISSED_SECONDS and self._is_expected(one))
+        missing = (one for one in missing if one not in self._excused_since)
         return tuple(sorted(one for one in missing if one not in self._voters and not self._has_new_vote(one)))
 
     def _is_expected(self, validator: bytes) -> bool:
@@ -74,5 +79,11 @@ class Turnout:
         absent = [one for one in seats if one != self._me and one not in self._voters]
         if self._voters and term.committee.seats - sum(seats[one] for one in absent) >= term.committee.quorum:
             seconds, self._busy_seconds = min(self._busy_seconds, MISSED_SECONDS // 3), 0
+            if isinstance(view := engine.status().get("view"), int):
+                began = {one: view for one in absent if not self._missed[one]} | self._excused_since
+                faults = term.committee.faults
+                self._excused_since = {
+                    one: min(at, view) for one, at in began.items() if one in absent and view - at <= faults
+                }
             self._missed = Counter({one: self._missed[one] + seconds * self._is_expected(one) for one in absent})
             self._voters.clear()

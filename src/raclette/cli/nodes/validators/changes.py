@@ -25,6 +25,20 @@ def parse_id(text: str) -> bytes:
         raise ConfigError(f"{text!r:.80} is not a node id; accepted: {accepted}") from None
 
 
+def parse_leaving(text: str) -> bytes:
+    """Parse a validator's id, or its first 16 digits, as `raclette status` prints them. Raises ConfigError."""
+    digits = text.removeprefix("0x")
+    return bytes.fromhex(digits) if re.fullmatch("[0-9a-fA-F]{16}", digits) else parse_id(text)
+
+
+def _completed(start: bytes, terms: Terms) -> bytes:
+    """Return the id of the present or former validator that begins with `start`; else `start`. Raises ConfigError."""
+    matches = {node_id for term in terms.all for node_id in term.record.validators if node_id.startswith(start)}
+    if len(matches) > 1:
+        raise ConfigError(f"the ids of {len(matches)} validators begin with {start.hex()}; give all 64 digits")
+    return matches.pop() if matches else start
+
+
 def parse_seats(texts: Iterable[str]) -> dict[bytes, int | None]:
     """Parse ID or ID=WEIGHT; the weight is None if it is not given. Raises ConfigError."""
     seats: dict[bytes, int | None] = {}
@@ -63,7 +77,7 @@ class Change:
     """
 
     add: Mapping[bytes, int | None] = field(default_factory=dict)
-    remove: Sequence[bytes] = ()
+    remove: Sequence[bytes] = ()  # ids, or their beginnings
     replace: Sequence[tuple[bytes, bytes]] = ()  # (old id, new id)
     parameters: Mapping[str, Any] = field(default_factory=dict)
     rules: int | None = None
@@ -79,6 +93,8 @@ class Change:
         Operators who want the same set get the same record, however they write it: new validators take the places
         of those that leave, in the order of their ids.
         """
+        if (leaving := [_completed(start, terms) for start in self.remove]) != list(self.remove):
+            return replace(self, remove=leaving).record(terms)
         term = terms.current
         seats = term.record.seats
         # Former validators are accepted too, so that a command can be repeated after it has taken effect.

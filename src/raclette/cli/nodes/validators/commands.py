@@ -150,14 +150,16 @@ def change(
     json: bool = Json,
 ) -> None:
     """Approve several changes at once: validators, weights, the protocol's parameters and the rules."""
-    from raclette.cli.nodes.validators.changes import Change, parse_id, parse_seats, parse_settings
+    from raclette.cli.nodes.validators.changes import Change, parse_id, parse_leaving, parse_seats, parse_settings
     from raclette.cli.nodes.validators.signing import Signing
 
     if not (add or remove or replace or put or rules):
         raise ConfigError("nothing to change; accepted: --add, --remove, --replace, --set or --rules")
     pairs = [(parse_id(old), parse_id(new)) for old, _, new in (pair.partition("=") for pair in replace or ())]
     # In order: weights by node id (None if not given), ids to remove, (old, new) ids, parameters of --set, rules.
-    wanted = Change(parse_seats(add or ()), [*map(parse_id, remove or ())], pairs, parse_settings(put or ()), rules)
+    wanted = Change(
+        parse_seats(add or ()), [*map(parse_leaving, remove or ())], pairs, parse_settings(put or ()), rules
+    )
     Signing(config, rpc, yes, wait, json).change(wanted)
 
 
