@@ -111,7 +111,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "pbft",
         "messages are counted instead of distinct senders: every repetition of a vote counts again",
         source="SaraBaradaran/PBFT, count_logs(); codechain #1236",
-        invariants=(*SAFETY, *PROGRESS),
+        invariants=(*SAFETY, *PROGRESS, "exception"),  # a restarted replica cannot read its own certificate
         swaps=(
             Swap(Ordering, "on_vote", _on_vote_counting_messages),
             Swap(ordering, "signatures_for", _repeated_signatures),
