@@ -122,4 +122,4 @@ def test_hunt_reports_the_property_that_a_bug_breaks(bug, tactic, checker) -> No
     def check(replay: Replay) -> None:
         assert checker in caught_by(replay, swapped(bug))
 
-    search(check, drawn("pbft", range(30), [tactic]))
+    search(check, drawn("pbft", range(55), [tactic]))  # five runs of each routine

@@ -31,7 +31,7 @@ from raclette.node.config import node_config
 from raclette.node.decode_cache import DecodeMemo
 from raclette.node.host import Connected, Delivered, Fired, NodeStarted, Parcel
 from raclette.node.node import Node
-from raclette.node.pool.transactions import OWNER, SWEEP_INTERVAL
+from raclette.node.pool.transactions import DOUBTS, OWNER, SWEEP_INTERVAL
 from raclette.node.wire import Transactions
 from raclette.primitives.errors import ConfigError, InvalidBlock, Refused
 from raclette.primitives.randomness import Random
@@ -206,7 +206,8 @@ class NodeSubject:
         self.node.handle(Delivered(self._now, PEER, parcel))
 
     def sweep(self) -> None:
-        """Let one interval of the mempool's periodic sweep pass."""
+        """Let one interval of the mempool's periodic sweep pass, after the recheck of skipped transactions."""
+        self.node.handle(Fired(self._now, f"{OWNER}/{DOUBTS}"))
         self._now += SWEEP_INTERVAL
         self.node.handle(Fired(self._now, f"{OWNER}/sweep"))  # the name of the mempool's timer
 
