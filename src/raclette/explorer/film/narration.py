@@ -462,8 +462,7 @@ class Narrator:
         scenes = self._scenes
         last_final_at = 0
         finalised: set[int] = set()
-        # When each block first became final: in reverse order, the earliest entry is written last.
-        times = sorted({position.block: position.time for position in reversed(scenes.finals)}.values())
+        times = sorted(set(scenes.finalised_at().values()) - {0})
         median_gap = median_low([after - before for before, after in pairwise(times)] or [0])
         for position in scenes.finals:
             actor, block = scenes.actors[position.actor], self.name_block(position.block, position.actor)

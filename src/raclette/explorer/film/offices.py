@@ -61,12 +61,7 @@ def _draws(declared: Declaration, view: NodeView, ids: list[bytes], scenes: Scen
 
 
 def _days(days: Sequence[DayRecord], scenes: Scenes) -> Iterator[tuple[Office, Step]]:
-    first_final: dict[int, int] = {}  # by height
-    for final in scenes.finals:
-        if not scenes.actors[final.actor].lie:
-            for index in scenes.branch(final.block):
-                if first_final.setdefault(scenes.blocks[index].height, final.time) != final.time:
-                    break
+    first_final = {scenes.blocks[block].height: time for block, time in reversed(scenes.finalised_at().items())}
     for earlier, day in zip([None, *days], days, strict=False):
         members = sorted(((seats, node) for node, seats in enumerate(day.seats) if seats), key=lambda one: -one[0])
         listed = ", ".join(f"node {node} ({seats})" for seats, node in members[:_MEMBERS_MAX])

@@ -73,7 +73,7 @@ def draw_film(film: Film) -> str:
     """Render the film as HTML."""
     turns = [step for step in film.steps if step.weight >= Weight.TURN]
     has_screen = bool(film.inspection.get("screen"))
-    data = {"missed": 0} if has_screen else _script_data(film)
+    data: dict[str, Any] = {"missed": 0, "leaders": []} if has_screen else _script_data(film)
     style, icon = text_of("film.css") + text_of("film-steps.css"), text_of("icon.svg")
     script = "\n".join(text_of(f"film-{part}.js") for part in (("screen",) if has_screen else SCRIPT_PARTS))
     inspector_script, offices_script = text_of("film-inspector.js"), text_of("film-offices.js")
@@ -91,7 +91,7 @@ def draw_film(film: Film) -> str:
             moment=moment,
             picture=_draw_static_diagram(film),
             missed=data["missed"],
-            has_leaders=not has_screen and any(leader != NO_ACTOR for _, leader in _leaders(film.scenes)),
+            has_leaders=any(leader != NO_ACTOR for _, leader in data["leaders"]),
             data=_embedded(data),
             inspection=_embedded(film.inspection),
             inspector_script=inspector_script,

@@ -14,10 +14,9 @@ from raclette.sim.record import RunRecord
 
 def narrate_pauses(record: RunRecord, scenes: Scenes, slow_mining: Sequence[int]) -> Iterator[Step]:
     """Narrate each pause of over a second. `slow_mining` has the times at which most nodes reported that."""
-    firsts = {final.block: final.time for final in reversed(scenes.finals) if not scenes.actors[final.actor].lie}
     orders = sorted(order for order in record.orders if order.submitted >= 0)
     waits, oldest = [], 0
-    for last, following in pairwise([0, *sorted(set(firsts.values()))]):
+    for last, following in pairwise(sorted(set(scenes.finalised_at().values()))):
         while oldest < len(orders) and 0 <= orders[oldest].executed <= last:
             oldest += 1
         if oldest < len(orders) and orders[oldest].submitted < following:

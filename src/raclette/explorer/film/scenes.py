@@ -156,12 +156,19 @@ class Scenes:
 
     def adopted_at(self) -> dict[int, int]:
         """Return the time at which each block first was on an honest actor's branch."""
+        return self._first_reached(self.heads)
+
+    def finalised_at(self) -> dict[int, int]:
+        """Return the time at which each block first was final for an honest actor."""
+        return self._first_reached(self.finals)
+
+    def _first_reached(self, positions: Sequence[ChainPosition]) -> dict[int, int]:
         times = {0: 0}
-        for head in self.heads:
-            for block in () if self.actors[head.actor].lie else self.branch(head.block):
+        for position in positions:
+            for block in () if self.actors[position.actor].lie else self.branch(position.block):
                 if block in times:
                     break
-                times[block] = head.time
+                times[block] = position.time
         return times
 
     def given_up(self, old: int, new: int) -> list[int]:
