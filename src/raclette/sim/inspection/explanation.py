@@ -248,7 +248,7 @@ def _counted(
             else f"one that {run.names([place])} never signed"
             for place in sorted(unsigned)
         ]
-        true = f"{run.describe(topic)} by {run.names(places.difference(unsigned)) or 'nobody'}"
+        true = f"{run.describe(topic)} by {run.names(places.difference(unsigned)) or 'no replica'}"
         parts.append(", and ".join([true, *false]))
     return tuple(marks), f", {verb} {' and '.join(parts)}" if parts else ""
 
@@ -258,7 +258,7 @@ def _proposal_event(run: Reading, said: Utterance) -> KeyEvent:
     author = _author_of(run, said, number)
     receivers = {step.node for step in run.steps if step.received == said}
     is_missed = not run.inspector.notice and {step.node for step in run.steps} - {author, *receivers, *run.liars}
-    suffix = f"; received by {f'only {run.names(receivers)}' if receivers else 'nobody'}" if is_missed else ""
+    suffix = f"; received by {f'only {run.names(receivers)}' if receivers else 'no replica'}" if is_missed else ""
     marks, carrying = _counted(run, number, said.carries, "carrying")
     return KeyEvent(number, f"{run.names([author])} {run.deed(said)}{carrying}{suffix}.", marks)
 
@@ -285,9 +285,10 @@ def _restarts(run: Reading, first: int, last: int, places: set[int]) -> list[Key
         for number, step in enumerate(run.steps[: last + 1])
         if number > first and step.is_outage and step.is_start and step.node in places
     ]
-    changing = [number for number in numbers if _forgotten(run, number)]
-    told = dict.fromkeys([*changing[: BETWEEN_MAX - 1], *(changing or numbers)[-1:]])
-    return [KeyEvent(at, f"{run.names([run.steps[at].node])} restarts{_forgotten(run, at)}.") for at in told]
+    forgotten = {number: _forgotten(run, number) for number in numbers}
+    changing = [number for number in numbers if forgotten[number]]
+    listed = dict.fromkeys([*changing[: BETWEEN_MAX - 1], *(changing or numbers)[-1:]])
+    return [KeyEvent(at, f"{run.names([run.steps[at].node])} restarts{forgotten[at]}.") for at in listed]
 
 
 def _changes_of_leader(run: Reading, first: int, last: int) -> list[KeyEvent]:
@@ -362,7 +363,7 @@ def _explain_stall(run: Reading, detail: str) -> Explanation:
             call = _proposal_event(run, said) if said.proposes else _event_with_quorums(run, calls[said])
             events = sorted([call, *(_event_with_quorums(run, at) for at in refusals)], key=lambda event: event.step)
             signed = "; ".join(f"{run.describe(topic)} by {run.names(run.signers[topic])}" for topic in voted)
-            missed = f"No quorum was reached, only: {signed}." if signed else "Nobody voted for it."
+            missed = f"No quorum was reached, only: {signed}." if signed else "No replica voted for it."
             return Explanation("Stall", detail, refusals[0], events, f"{missed} {_standstill(run)}", blocks=[block])
     unknown = "No proposal was found that an honest replica refused and that missed its quorum."
     return Explanation("Stall", detail, _last_change(run), conclusion=f"{unknown} {_standstill(run)}")

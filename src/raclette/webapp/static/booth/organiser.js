@@ -114,7 +114,7 @@ export function manage(name, key) {
       : h("a.secondary", { href: `/elections?new=${name}` }, t("Run-off or next election")));
     const close = () => confirm(t("Close voting now?"), t("Close voting"), () => submit(key, { kind: "closing", election: name }, () => actions.close(name)),
       h("p", status.voters > status.voted && t("{count} voter can then no longer vote.|{count} voters can then no longer vote.", { count: status.voters - status.voted }),
-        " ", t("Nobody can then change a ballot."), " ", t("This cannot be undone, and the public page shows it.")));
+        " ", t("No voter can then change a ballot."), " ", t("This cannot be undone, and the public page shows it.")));
     fill(figures, turnout(status), record(status, electorateLines(status)), status.phase === "voting" && status.voted >= status.minimum && button(t("Close voting now"), close),
       mayCorrect ? correctionButtons(key, () => status, confirm) : isOpen(status) && h("small", NO_CORRECTIONS));
     const restart = () => confirm(t("Restart the ceremony"), t("Restart"), values => {
