@@ -10,7 +10,7 @@ from importlib.resources import files
 from importlib.resources.abc import Traversable
 
 # Equal to the version in pyproject.toml and CITATION.cff, and to the newest section of CHANGELOG.md.
-VERSION = "0.26.0"
+VERSION = "0.27.0"
 # The only release that does not report `software()` to peers and clients, or store it with a sweep's results.
 UNIDENTIFIED = "0.1.0"
 # Code, pages and data. `.pyc` counts only outside `__pycache__`: in an installation without sources.
@@ -22,7 +22,7 @@ MANUAL_FOLDER = "manual_files"
 
 @cache
 def software() -> str:
-    """Return version and fingerprint, such as "0.26.0+1a2b3c4d". A clone and the wheel built from it give the same.
+    """Return version and fingerprint, such as "0.27.0+1a2b3c4d". A clone and the wheel built from it give the same.
 
     The first call reads the package's files. A long-running process calls it at its start, since an upgrade may
     replace them.
