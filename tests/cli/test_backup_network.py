@@ -54,6 +54,8 @@ def test_network_continues_after_one_node_and_after_all_are_restored(
         shutil.rmtree(node.folder / "db")
         assert "has forgotten how" in (await run("db", "restore", file, str(node.folder)))["warnings"][0]
         assert (node.folder / "node.key").read_bytes() == key
+
+    async def sign_again(node: LocalNode) -> None:
         signed = await run("db", "sign-again", str(node.folder), "--yes")
         assert signed["status"] == ("already" if protocol == "nakamoto" else "changed")
 
@@ -67,6 +69,11 @@ def test_network_continues_after_one_node_and_after_all_are_restored(
             await pay(network)
             await last.stop()
             await restore(last)
+            if protocol == "mysticeti":  # MYS-44: without a later block, it may sign a second vertex for its last round
+                await last.start()
+                await pay(network)
+                await last.stop()
+            await sign_again(last)
             await last.start()
             await pay(network)
 
@@ -80,6 +87,7 @@ def test_network_continues_after_one_node_and_after_all_are_restored(
             )
             for node in network.nodes:
                 await restore(node)
+                await sign_again(node)
             if protocol == "mysticeti":  # no node has the vertices that the next round refers to
                 ids = ["0x" + node.node_id.hex() for node in network.nodes]
                 for node in network.nodes:
