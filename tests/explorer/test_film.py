@@ -214,7 +214,7 @@ ON_SCREEN = """[...document.querySelectorAll(%r)].filter(each => {
     ("name", "changes", "event", "trees"),
     [
         pytest.param("nakamoto-selfish", {}, "publishes blocks", 2, marks=pytest.mark.long),
-        pytest.param("nakamoto-majority", {}, "publishes blocks", 2, marks=pytest.mark.long),
+        pytest.param("nakamoto-majority", {}, "Double spend", 2, marks=pytest.mark.long),
         ("selfish-race", {"attacker.blocks": 100}, "publishes blocks", 2),
         pytest.param(
             "pbft-equivocate", {"workload.count": 8, "stop.seconds": 2}, "equivocates", 1, marks=pytest.mark.long

@@ -37,6 +37,7 @@ from raclette.explorer.film.texts import (
     what_broke,
 )
 from raclette.primitives.units import MILLISECOND
+from raclette.protocols import declaration_of
 
 # In larger networks only the first vote and the one that completes the quorum are narrated.
 CHATTY_MAX = 10
@@ -79,8 +80,10 @@ class Step(NamedTuple):
     attack: int = 0
 
 
-def narrate(scenes: Scenes, broken: Iterable[Broken] = (), quorum: int = 0, more: Iterable[Step] = ()) -> list[Step]:
-    """Narrate the run, with the violations in `broken`, and `more` steps from other sources than the scenes.
+def narrate(
+    scenes: Scenes, protocol: str, broken: Iterable[Broken] = (), quorum: int = 0, more: Iterable[Step] = ()
+) -> list[Step]:
+    """Narrate the protocol's run, with the violations in `broken`, and `more` steps from other sources than the scenes.
 
     `quorum` is the number of votes that decide if each validator has exactly one vote, and otherwise 0.
     """
@@ -88,7 +91,10 @@ def narrate(scenes: Scenes, broken: Iterable[Broken] = (), quorum: int = 0, more
     # The order matters: `messages` and `finality` weigh their steps by the turning points found so far.
     steps = [*narrator.troubles(), *narrator.equivocations(), *narrator.term_changes()]
     steps += narrator.messages(sorted(step.time for step in steps if step.weight >= Weight.TURN))
-    steps += [*narrator.beginning(), *narrator.mining(), *narrator.forks()]
+    declared = declaration_of(protocol)
+    # Where mining chooses committees, the film's blocks are those that the committees have ordered.
+    are_mined = declared.seals and not declared.rotation
+    steps += [*narrator.beginning(), *narrator.mining(are_mined=are_mined), *narrator.forks()]
     steps += narrator.finality([step.time for step in steps if step.weight >= Weight.TURN])
     steps += [*more, *narrate_violations(scenes, broken)]
     steps.sort(key=lambda step: (step.time, step.weight == Weight.BROKEN))
@@ -298,8 +304,9 @@ class Narrator:
             message.sent, f"{text}.", Weight.STEP if completes_quorum else Weight.DETAIL, message.teller, message.block
         )
 
-    def mining(self) -> Iterator[Step]:
-        """Narrate the mining, withholding and publication of blocks."""
+    def mining(self, *, are_mined: bool) -> Iterator[Step]:
+        """Narrate the mining, withholding and publication of blocks, and the first sight of one without a proposal."""
+        verb = "finds" if are_mined else "is the first to have"
         proposed = {message.block for message in self._scenes.said if kind_of(message.kind).tells}
         # Withheld blocks by (time of publication, miner).
         publications: dict[tuple[int, int], list[int]] = defaultdict(list)
@@ -308,7 +315,7 @@ class Narrator:
             # Skip genesis, the blocks that `messages` narrates, and those without a known miner.
             if not number or number in proposed or block.maker == UNKNOWN:
                 continue
-            text, weight = f"{self.name_actor(block.maker)} finds block {block.height}", Weight.STEP
+            text, weight = f"{self.name_actor(block.maker)} {verb} block {block.height}", Weight.STEP
             if self._is_withheld(number):
                 withheld.add(number)
                 text += " and withholds it"

@@ -88,7 +88,9 @@ def film_run(
         has_equal_votes = all(set(term.weights) == {1} for term in scenes.terms)
         quorum = scenes.terms[0].quorum if has_equal_votes and declaration_of(record.protocol).fixed_committee else 0
     steps = (
-        narrate_grouped(record, scenes, violations) if is_grouped(record) else narrate(scenes, violations, quorum, more)
+        narrate_grouped(record, scenes, violations)
+        if is_grouped(record)
+        else narrate(scenes, record.protocol, violations, quorum, more)
     )
     return Film(
         title=title,

@@ -41,7 +41,7 @@ def film_finding(replay: Replay, outcome: Outcome, recorder: FilmRecorder, comma
     return Film(
         title=f"{schedule.protocol}, seed {schedule.seed}: {headline[0].lower()}{headline[1:]}",
         scenes=scenes,
-        steps=narrate(scenes, broken, quorum),
+        steps=narrate(scenes, schedule.protocol, broken, quorum),
         broken=broken,
         intro=f"{schedule.protocol}, seed {schedule.seed} of the hunt{planted}.",
         outcome=[*summarise_violations(broken)] or ["Nothing broke."],
