@@ -116,7 +116,8 @@ def measure(protocol: str, delay_ms: int, interval_s: int, count: int, seed: int
     hybrid = protocol == "hybrid"
     parameters: dict[str, int | str] = {"block_interval_s": interval_s, "difficulty_rule": "fixed"}
     if hybrid:
-        parameters |= {"committee_size": SEATS, "stable_depth": STABLE_DEPTH}
+        # The prediction assumes one leader for the day: each end of a tenure would add the delays of a view change.
+        parameters |= {"committee_size": SEATS, "stable_depth": STABLE_DEPTH, "tenure_ms": 0}
     # Spread the transactions over three committees, or send one for each block of Nakamoto's chain.
     span_ns = interval_s * SECOND * (_SNAIL_BLOCKS if hybrid else count)
     spacing = max(span_ns // count, _SPACING_DELAYS * delay_ms * MILLISECOND)
@@ -402,7 +403,7 @@ def _figure_by_interval(settings: Settings, rows: list[Row]) -> Figure:
 EXPERIMENT = Experiment(
     id="responsiveness",
     title="Responsiveness of hybrid consensus",
-    claim="Except at committee hand-overs, finality takes at most five message delays, at any block interval.",
+    claim="Except at changes of leader, finality takes at most five message delays, at any block interval.",
     papers=(RESPONSIVE, NAKAMOTO),
     parameters=(
         # Name, meaning, default, minimum and maximum. `quick` replaces the default in a quick run.
@@ -413,7 +414,7 @@ EXPERIMENT = Experiment(
     ),
     run=run,
     # For the report: the protocol parameters that differ from their defaults.
-    departures=f"a fixed difficulty, each row's block interval, committee_size = {SEATS} "
-    f"and stable_depth = {STABLE_DEPTH}",
+    departures=f"a fixed difficulty, each row's block interval, committee_size = {SEATS}, "
+    f"stable_depth = {STABLE_DEPTH} and tenure_ms = 0",
     follows="fruits",  # the experiment after which this one is listed
 )
