@@ -119,4 +119,5 @@ def test_publish_or_perish_does_not_judge_by_an_inflated_reference() -> None:
 def test_experiment_withholds_no_verdict_at_its_quick_defaults(name: str) -> None:
     result = find(name).result(find(name).settings({}, quick=True), no_progress)
     assert result.verdict == PASS
-    assert [row for row in result.rows if row.why_unjudged] == []
+    without_reference = ["slope over n - 1, hotstuff"] if name == "uplinks" else []  # no paper gives one for a rotation
+    assert [row.quantity for row in result.rows if row.why_unjudged] == without_reference
