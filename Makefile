@@ -1,8 +1,9 @@
 # `make demo` and `make test` install what is missing first, so they work on a fresh checkout.
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
-# The interpreter of .venv. If empty: that of the present .venv, else python3, else a supported python3.x on the PATH.
+# The interpreter of .venv. If empty: that of the present .venv, else one of the version in .python-version.
 PYTHON ?=
+PYTHON_VERSION := $(shell cat .python-version)
 VENV := .venv
 BIN := $(VENV)/bin
 SITE_VENV := build/site-venv
@@ -30,9 +31,8 @@ PROGRAMS_web := belenios-tool firefox-esr WebKitWebDriver xvfb-run xauth soffice
 PROGRAMS_rest := $(SERVER_PROGRAMS) belenios-tool
 export PATH := $(PATH):/usr/sbin:$(CURDIR)/build/programs/usr/bin:$(CURDIR)/build/programs/conda/bin:$(CURDIR)/build/belenios/sid/bin
 tests_of = $(or $(TESTS_$(1)),$(error unknown AREA '$(1)': set it to one of $(AREAS))) $(LEFT_OUT:%=--ignore=%)
-READMES := $(addprefix readme-,$(shell .ci/python versions))
 # The targets that `make release` runs. The area `rest` has the rooms of the five designs.
-PARTS := static test $(AREAS:%=slow-%) $(AREAS:%=long-%) matrix pages web3-tests ethereum-cases kill upgrade-previous clients $(READMES) wheels lowest first-patches site arm windows
+PARTS := static test $(AREAS:%=slow-%) $(AREAS:%=long-%) matrix pages web3-tests ethereum-cases kill upgrade-previous clients readme wheels lowest first-patch site arm windows
 # The areas run a sample of these tests. A release leaves it out, because `matrix`, `pages` and `web3-tests` run them all.
 SAMPLED := tests/test_matrix.py tests/cli/test_pages_run.py tests/web3_modules
 # The long tests of the area `node` that measure wall time. They run last, with no other test beside them.
@@ -55,7 +55,7 @@ unexport PYTHONDONTWRITEBYTECODE
 # --no-compile halves the time; modules are compiled on first import.
 PIP_INSTALL := install --quiet --disable-pip-version-check --no-deps --no-compile
 INSTALL := $(BIN)/pip $(PIP_INSTALL)
-COMPILE := uv pip compile -q --no-strip-markers --generate-hashes --no-emit-index-url --no-header --no-annotate --python-version 3.11
+COMPILE := uv pip compile -q --no-strip-markers --generate-hashes --no-emit-index-url --no-header --no-annotate --python-version $(PYTHON_VERSION)
 
 # $(call install_commit,FOLDER,LOCKS): unpack commit FROM in FOLDER, and install it with these of its locks in FOLDER/venv, on the interpreter of .venv.
 define install_commit
@@ -68,7 +68,7 @@ endef
 
 .PHONY: help setup demo test test-slow test-all long check lint types imports pages ci format hunt mutants experiments matrix kill soak upgrade
 .PHONY: evm-tests rpc-tests evm-fuzz web3-tests contracts clients browser operations belenios readme wheels containers speed bench nightly protobuf docs site pictures score comparison liar-table
-.PHONY: requirements clean nightly-evm nightly-hunts nightly-soak nightly-speed lowest first-patches unusable-venv setup-javascript nodejs
+.PHONY: requirements clean nightly-evm nightly-hunts nightly-soak nightly-speed lowest first-patch unusable-venv setup-javascript nodejs
 .PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release server crowd arm windows types-windows released-names static upgrade-previous ethereum-cases
 
 # A stamp exists only while its step is complete.
@@ -235,7 +235,7 @@ server: setup ## Run the server's recipe of HEAD under a real systemd, in an emu
 	git archive --prefix=source/ --output build/server/new.tar HEAD
 	git archive --prefix=source/ --output build/server/old.tar $(or $(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history))
 	for age in new old; do $(BIN)/pip wheel --quiet --no-deps --no-build-isolation --wheel-dir build/server/$$age build/server/$$age.tar || exit 1; done
-	$(BIN)/pip download --quiet --python-version 3.11 --only-binary :all: --dest build/server/libraries -r requirements/locked.txt pip setuptools wheel
+	$(BIN)/pip download --quiet --only-binary :all: --dest build/server/libraries -r requirements/locked.txt pip setuptools wheel
 	sh tools/server_guest/build.sh build/server
 	for stage in publish replace move upgrade; do sh tools/server_guest/boot.sh build/server $$stage || exit 1; done
 
@@ -248,22 +248,20 @@ arm: $(VENV)/dev.stamp ## Run stored chains, kernels and a sample of Ethereum's 
 windows: $(VENV)/dev.stamp ## Run the tour of the wheel on a Windows Python under Wine, also with Linux peers (needs Debian 12 and micromamba; ONLY selects steps)
 	.ci/windows $(ONLY)
 
-readme: $(READMES) ## Run README's commands as an ordinary user in a fresh clone of HEAD, on each Python; `make readme-3.12` on one
+readme: ## Run README's commands as an ordinary user in a fresh clone of HEAD
+	.ci/readme
 
-readme-%:
-	.ci/readme $*
-
-wheels: ## Resolve all extras from wheels alone for each Python and system; run the demo with the newest libraries
+wheels: ## Resolve all extras from wheels alone for each system; run the demo with the newest libraries
 	.ci/wheels
 
 containers: $(VENV)/dev.stamp ## Run the commands of the page on containers under Podman (as root on Debian 12)
 	.ci/containers
 
-lowest: ## Install the lower bounds of all requirements with the oldest supported Python; run the demo and tests
+lowest: ## Install the lower bounds of all requirements; run the demo and tests
 	.ci/lowest
 
-first-patches: ## Test restarts, resets, user code and all quick tests on the first patch release of each Python (needs micromamba; ONLY=3.13)
-	.ci/first-patches $(ONLY)
+first-patch: ## Test restarts, resets, user code and all quick tests on the first patch release of Python (needs micromamba)
+	.ci/first-patch
 
 nightly: setup ## Run the checks that take hours, on an idle machine: hostile load, speed, a release with further seeds, kills, hunts, soaks
 	$(BIN)/raclette lab bench hostile --seconds 10

@@ -1,6 +1,5 @@
 """Tests that supported systems, Python versions and requirements are stated alike, and that `make` keeps to them."""
 
-import json
 import re
 import shutil
 import subprocess
@@ -15,19 +14,15 @@ from packaging.utils import canonicalize_name
 
 ROOT = Path(__file__).parents[1]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-VERSIONS = re.findall(r"Python :: (3\.\d+)", " ".join(PROJECT["classifiers"]))
-RANGE = f"Python {VERSIONS[0]} to {VERSIONS[-1]}"
-THIS = f"{sys.version_info.major}.{sys.version_info.minor}"
+THIS = (ROOT / ".python-version").read_text().strip()
 
 
 def test_python_versions_agree_everywhere() -> None:
     accepted = SpecifierSet(PROJECT["requires-python"])
-    assert [f"3.{minor}" for minor in range(100) if f"3.{minor}.1" in accepted] == VERSIONS
+    assert [f"3.{minor}" for minor in range(100) if f"3.{minor}.1" in accepted] == [THIS]
+    assert re.findall(r"Python :: (3\.\d+)", " ".join(PROJECT["classifiers"])) == [THIS]
     for page in ("README.md", "CONTRIBUTING.md", "docs/start/install.md"):
-        assert set(re.findall(r"Python 3\.\d+ (?:to 3\.\d+|or newer)", (ROOT / page).read_text())) == {RANGE}
-    assert f"python: {json.dumps(VERSIONS)}" in (ROOT / ".github/workflows/ci.yml").read_text()
-    assert f"--python-version {VERSIONS[0]}\n" in (ROOT / "Makefile").read_text()
-    assert subprocess.check_output([ROOT / ".ci/python", "versions"], text=True).split() == VERSIONS
+        assert re.search(r"Python (3\.\d+)", (ROOT / page).read_text())[1] == THIS
 
 
 # Requirements
@@ -98,11 +93,11 @@ def test_calls_that_differ_between_systems_have_one_place(pattern: str, files: s
 
 # The environment that `make` creates
 
-# An interpreter that reports VERSION, lacks the module MISSING, and makes environments with a stand-in for pip.
+# An interpreter that reports VERSION and PREFIX, lacks the module MISSING, and makes environments with a stand-in for pip.
 PYTHON = """#!{python} -S
 import os, sys
 if sys.argv[1] == "-c":
-    sys.version_info, sys._base_executable = {version}, sys.argv[0]
+    sys.version_info, sys.base_prefix, sys._base_executable = {version}, {prefix!r}, sys.argv[0]
     sys.modules |= {{"venv": os, "ensurepip": os, {missing!r}: None}}
     exec(sys.argv[2])
 else:
@@ -123,16 +118,16 @@ class Checkout:
         self.folder, self.tools = folder / "checkout", folder / "tools"
         for name in (".ci", "requirements"):
             shutil.copytree(ROOT / name, self.folder / name)
-        for name in ("Makefile", "pyproject.toml"):
+        for name in ("Makefile", "pyproject.toml", ".python-version"):
             shutil.copy(ROOT / name, self.folder)
         self.tools.mkdir()
         for name in ("make", "bash", "dirname", "sed", "uname", "rm", "mkdir", "touch", "getconf"):
             (self.tools / name).symlink_to(shutil.which(name) or name)
 
-    def add_python(self, name: str, version: str, missing: str = "nothing") -> None:
+    def add_python(self, name: str, version: str, missing: str = "nothing", prefix: str = sys.base_prefix) -> None:
         numbers = tuple(map(int, version.split(".")))
         (self.tools / name).write_text(
-            PYTHON.format(python=sys.executable, version=numbers, missing=missing, this=THIS)
+            PYTHON.format(python=sys.executable, version=numbers, missing=missing, prefix=prefix, this=THIS)
         )
         (self.tools / name).chmod(0o755)
 
@@ -158,10 +153,10 @@ def checkout(tmp_path: Path) -> Checkout:
 @pytest.mark.parametrize(
     ("version", "missing", "said"),
     [
-        ("3.9", "nothing", f"needs {RANGE}, and python3 is 3.9"),
-        ("3.1", "nothing", f"needs {RANGE}, and python3 is 3.1:"),
-        ("3.99", "nothing", f"needs {RANGE}, and python3 is 3.99"),
-        (None, "nothing", f"needs {RANGE}, and python3 cannot be run"),
+        ("3.13", "nothing", f"needs Python {THIS}, and python3 is 3.13"),
+        ("3.1", "nothing", f"needs Python {THIS}, and python3 is 3.1:"),
+        ("3.99", "nothing", f"needs Python {THIS}, and python3 is 3.99"),
+        (None, "nothing", f"needs Python {THIS}, and python3 cannot be run"),
         (THIS, "ensurepip", "lacks the module venv or ensurepip"),
     ],
 )
@@ -191,7 +186,7 @@ def test_make_finds_a_supported_python_unless_one_is_given(checkout: Checkout) -
 def test_make_gets_a_supported_python_from_an_installer(checkout: Checkout, installer: str) -> None:
     checkout.add_python("python3", "3.99")
     checkout.add_python("fetched", THIS)
-    folder = f"build/python{VERSIONS[-1]}/bin"
+    folder = f"build/python{THIS}/bin"
     script = f"#!/bin/sh\nmkdir -p {folder} && {shutil.which('cp')} {checkout.tools}/fetched {folder}/python\n"
     (checkout.tools / installer).write_text(script)
     (checkout.tools / installer).chmod(0o755)
@@ -203,7 +198,7 @@ def test_make_gets_a_supported_python_from_an_installer(checkout: Checkout, inst
 @pytest.mark.parametrize("change", ["unfinished", "moved", "another Python"])
 def test_make_replaces_an_unusable_environment(checkout: Checkout, change: str) -> None:
     checkout.add_python("python3", THIS)
-    checkout.add_python("other", next(version for version in VERSIONS if version != THIS))
+    checkout.add_python("other", THIS, prefix="/opt/other")
     if change == "unfinished":
         (checkout.folder / "offline").touch()
     assert (checkout.make("setup").returncode != 0) == (change == "unfinished")
