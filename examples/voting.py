@@ -177,7 +177,7 @@ def main() -> None:
 if __name__ == "__main__":
     try:
         main()
-    except (EOFError, KeyboardInterrupt):
+    except EOFError, KeyboardInterrupt:
         print()
     except (RacletteError, OSError) as error:
         sys.exit(f"error: {error}")

@@ -2,7 +2,6 @@
 
 import os
 import random
-import tarfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -22,10 +21,6 @@ from raclette.system.limits import raise_limit
 # readline exports these to pytest's workers, and a console that finds them at its creation keeps that size for good.
 os.environ.pop("COLUMNS", None)
 os.environ.pop("LINES", None)
-
-# Stored archives are unpacked as Python 3.14 does by default. Pythons before 3.11.4 have no filters.
-if hasattr(tarfile, "data_filter"):
-    tarfile.TarFile.extraction_filter = staticmethod(tarfile.data_filter)
 
 HERE = Path(__file__).parent
 # A test without one of these marks is listed if it takes more CPU seconds, those of its child processes included.

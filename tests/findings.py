@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import pytest
 
@@ -31,12 +31,11 @@ FOLDER = Path(__file__).with_name("replays")
 SEEDS = range(2_000)
 RENEW = "If the test is new or the change is meant to alter this run, use `--findings renew` or `make findings`."
 
-T = TypeVar("T")
 Check = Callable[["Replay"], None]
 Finding = Callable[[Check, Iterable["Replay"]], "Replay"]
 
 
-def drawn(protocol: str, seeds: Iterable[int] = SEEDS, tactics: Sequence[str] = ()) -> Iterator["Replay"]:
+def drawn(protocol: str, seeds: Iterable[int] = SEEDS, tactics: Sequence[str] = ()) -> Iterator[Replay]:
     """Yield the schedules that a hunt runs for these seeds, with all tactics by default."""
     from raclette.lab.hunt.finding import Replay
     from raclette.lab.hunt.tactics import tactic_of
@@ -46,14 +45,14 @@ def drawn(protocol: str, seeds: Iterable[int] = SEEDS, tactics: Sequence[str] = 
         yield Replay(tactic, tactic.draw(protocol, seed))
 
 
-def load(file: Path) -> "Replay":
+def load(file: Path) -> Replay:
     """Read a replay file of any protocol. Raises OSError or ConfigError."""
     from raclette.lab.hunt.finding import read_replay
 
     return read_replay(file, json.loads(file.read_text())["protocol"])
 
 
-def run(replay: "Replay", mutant: str = "", without: Sequence[str] = ()) -> "Outcome":
+def run(replay: Replay, mutant: str = "", without: Sequence[str] = ()) -> Outcome:
     """Run the schedule with this planted bug, and `without` these invariants."""
     from raclette.lab.hunt.trial import run_schedule
 
@@ -64,7 +63,7 @@ def catches(mutant: str) -> Check:
     """Return the check that a schedule fails only with the planted bug, first by an invariant that the bug names."""
     from raclette.lab.mutants import find_mutant
 
-    def check(replay: "Replay") -> None:
+    def check(replay: Replay) -> None:
         outcome = run(replay, mutant)
         assert outcome.failed, f"{mutant} is not caught"
         assert outcome.checkers[0] in find_mutant(replay.schedule.protocol, mutant).invariants, outcome.checkers
@@ -73,7 +72,7 @@ def catches(mutant: str) -> Check:
     return check
 
 
-def caught_by(replay: "Replay", bug: AbstractContextManager[object]) -> tuple[str, ...]:
+def caught_by(replay: Replay, bug: AbstractContextManager[object]) -> tuple[str, ...]:
     """Assert that the schedule fails only inside the context `bug`; return the checkers that fire there."""
     with bug:
         outcome = run(replay)
@@ -82,12 +81,12 @@ def caught_by(replay: "Replay", bug: AbstractContextManager[object]) -> tuple[st
     return outcome.checkers
 
 
-def _assert_passes(replay: "Replay") -> None:
+def _assert_passes(replay: Replay) -> None:
     outcome = run(replay)
     assert not outcome.failed, f"the schedule fails without the bug: {outcome.breaches}"
 
 
-def search(check: Callable[[T], None], candidates: Iterable[T]) -> T:
+def search[T](check: Callable[[T], None], candidates: Iterable[T]) -> T:
     """Return the first candidate that passes `check`, or fail the test. Put a seed that is known to pass first."""
     failures = []
     for candidate in candidates:
@@ -100,7 +99,7 @@ def search(check: Callable[[T], None], candidates: Iterable[T]) -> T:
     pytest.fail("\nThe first: ".join([f"none of {len(failures)} candidates passes the check.", *failures[:1]]))
 
 
-def find(file: Path, mode: str, check: Check, candidates: Iterable["Replay"]) -> "Replay":
+def find(file: Path, mode: str, check: Check, candidates: Iterable[Replay]) -> Replay:
     """Return a schedule that passes `check`, or fail the test. `mode` is the value of `--findings`."""
     unusable = (AssertionError, ConfigError, FileNotFoundError)
     if mode == "search":

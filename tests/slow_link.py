@@ -3,9 +3,7 @@
 import asyncio
 import selectors
 from collections.abc import AsyncIterator, Coroutine
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 TICK_S = 0.1
 
@@ -31,7 +29,7 @@ class _JumpingLoop(asyncio.SelectorEventLoop):
         return self._jumping.now
 
 
-def run_without_waiting(work: Coroutine[Any, Any, T]) -> T:
+def run_without_waiting[T](work: Coroutine[Any, Any, T]) -> T:
     """Run `work` on a loop whose clock jumps to the next timer when it is idle. It must not wait for the system."""
     with asyncio.Runner(loop_factory=_JumpingLoop) as runner:
         return runner.run(work)

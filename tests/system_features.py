@@ -17,7 +17,7 @@ def _needs(feature: str, probe: Callable[[], object]) -> pytest.MarkDecorator:
     """Return a mark that skips if `probe` raises OSError or CalledProcessError."""
     try:
         probe()
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return pytest.mark.skip(reason=f"this system lacks {feature}")
     return pytest.mark.skipif(False, reason="")
 

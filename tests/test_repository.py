@@ -14,6 +14,7 @@ PAGES = {"ARCHITECTURE.md", "CHANGELOG.md", "CITATION.cff", "CONTRIBUTING.md", "
 BUILD_FILES = {
     ".dockerignore",
     ".gitattributes",
+    ".python-version",
     ".gitignore",
     "Dockerfile",
     "MANIFEST.in",

@@ -93,7 +93,7 @@ def test_calls_that_differ_between_systems_have_one_place(pattern: str, files: s
 
 # The environment that `make` creates
 
-# An interpreter that reports VERSION and PREFIX, lacks the module MISSING, and makes environments with a stand-in for pip.
+# An interpreter that reports VERSION and PREFIX, lacks the module MISSING, and makes environments with a fake pip.
 PYTHON = """#!{python} -S
 import os, sys
 if sys.argv[1] == "-c":

@@ -10,9 +10,7 @@ import selectors
 import time
 from collections.abc import Awaitable, Callable, Coroutine
 from inspect import isawaitable
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 # Time limit (s) of anything that is expected to happen. Only failing tests wait that long.
 PATIENCE_S = 30.0
@@ -80,7 +78,7 @@ class SteadyLoop(SkippingLoop):
         return self._idle_clock.now + self.skipped
 
 
-def run_steadily(work: Coroutine[Any, Any, T]) -> T:
+def run_steadily[T](work: Coroutine[Any, Any, T]) -> T:
     """Run `work` like `asyncio.run`, on a `SteadyLoop`."""
     with asyncio.Runner(loop_factory=SteadyLoop) as runner:
         return runner.run(work)

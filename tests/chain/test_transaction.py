@@ -197,7 +197,7 @@ def decodes(raw: bytes) -> bytes | None:
     """The sender, or None if the bytes were refused by one of our errors. Any other exception fails the test."""
     try:
         transaction = decode_transaction(raw, CHAIN)
-    except (DecodeError, Refused):
+    except DecodeError, Refused:
         return None
     assert transaction.hash == keccak256(raw)
     # Encoding is canonical: anything that decodes re-encodes to the same bytes.

@@ -36,7 +36,7 @@ def without_new_keys(answer, stored):
     if isinstance(answer, dict) and isinstance(stored, dict):
         return {key: without_new_keys(value, stored[key]) for key, value in answer.items() if key in stored}
     if isinstance(answer, list) and isinstance(stored, list) and len(answer) == len(stored):
-        return list(map(without_new_keys, answer, stored))
+        return list(map(without_new_keys, answer, stored, strict=True))
     return answer
 
 

@@ -180,7 +180,7 @@ def test_a_message_carries_its_block_however_its_class_keeps_the_fields() -> Non
         def claims(self) -> tuple[Claim, ...]:
             return ()
 
-        def with_block(self, block: Block) -> "Plain":
+        def with_block(self, block: Block) -> Plain:
             return replace(self, block=block)
 
     assert carries_block(Plain(light_genesis()))

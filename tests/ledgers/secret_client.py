@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from io import BytesIO
-from typing import Any, TypeVar
+from typing import Any
 
 from secret_world import Hall
 
@@ -15,7 +15,6 @@ from raclette.wallet.secret_elections.export import write_archive
 from raclette.wallet.secret_elections.session import Session
 from raclette.wallet.secret_elections.verification import Audit
 
-T = TypeVar("T")
 Change = Callable[[str, tuple[Any, ...], Any], Any]
 
 
@@ -33,7 +32,7 @@ class Client(RpcClient):
         return self.change(method, parameters, answer)
 
 
-def run(
+def run[T](
     hall: Hall,
     work: Callable[[Session], Awaitable[T]],
     change: Change = lambda *call: call[-1],

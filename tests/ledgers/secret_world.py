@@ -126,7 +126,7 @@ class Hall(FakeBackend):
     def finalise(self) -> None:
         self.chain.finalize(self.head.hash, b"certificate")
 
-    def announce(self, weights: Sequence[int] = (1, 1, 1), size: int = 1, **changes: Any) -> "Hall":
+    def announce(self, weights: Sequence[int] = (1, 1, 1), size: int = 1, **changes: Any) -> Hall:
         self.do(ORGANISER, announcement(trustees=trustees_of(size), **changes))
         voters = tuple((voter_link(number).key.address, weight) for number, weight in enumerate(weights))
         self.do(ORGANISER, Invite(NAME, voters))
@@ -147,7 +147,7 @@ class Hall(FakeBackend):
         for trustee in range(1, self.ceremony().size + 1):
             self.do(*self.contribution(trustee))
 
-    def open(self, *arguments: Any, **changes: Any) -> "Hall":
+    def open(self, *arguments: Any, **changes: Any) -> Hall:
         """Announce the election and make its key."""
         self.announce(*arguments, **changes)
         while self.ceremony().round:

@@ -64,7 +64,7 @@ def test_arbitrary_data_decode_or_raise_decode_error():
             continue
         try:
             theirs = their_decode(names, data)
-        except (DecodingError, InvalidPointer, UnicodeDecodeError):
+        except DecodingError, InvalidPointer, UnicodeDecodeError:
             continue  # eth-abi also refuses trailing bytes, and strings that are not UTF-8
         assert encode(names, ours) == their_encode(names, theirs)
         read += 1

@@ -191,7 +191,7 @@ class ReadsOneWay(Wrong):
         try:
             chain, nonce, *others = rlp.decode_list(raw[1:])
             short = raw[:1] + rlp.encode([chain, rlp.as_bytes(nonce)[:1], *others])
-        except (DecodeError, ValueError):
+        except DecodeError, ValueError:
             short = raw
         return replace(super().decode(short), raw=raw, hash=keccak256(raw))
 

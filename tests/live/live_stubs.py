@@ -106,7 +106,7 @@ class StubHost:
     def id(self) -> bytes:
         return self.node.node_id
 
-    def say(self, to: "StubHost", lane: Lane, frame: bytes) -> None:
+    def say(self, to: StubHost, lane: Lane, frame: bytes) -> None:
         """Send a frame as if the node had emitted it."""
         self.host.effects.add((Transmit((to.id,), lane, frame, "test"),))
 

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Coroutine
 from pathlib import Path
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 from rpc_world import ACCOUNTS, BALANCE, BASE_FEE, CHAIN_ID, FakeBackend
@@ -27,7 +27,6 @@ from raclette.primitives.units import ETHER, MINUTE
 from raclette.store.memory import MemoryStore
 from raclette.wallet.folder import new_keystore
 
-T = TypeVar("T")
 PAYER = sample_key(0)
 NEWCOMERS = [bytes([number]) * 20 for number in range(1, 30)]
 
@@ -59,7 +58,7 @@ class Town(FakeBackend):
         return found
 
 
-def run(work: Coroutine[Any, Any, T]) -> T:
+def run[T](work: Coroutine[Any, Any, T]) -> T:
     return asyncio.run(work)
 
 

@@ -187,7 +187,7 @@ def test_without_a_compiler_hashlib_mines_the_same(monkeypatch: pytest.MonkeyPat
 
 
 @contextmanager
-def mining(found: "Queue[Header]", threads: int = 1) -> Iterator[Miner]:
+def mining(found: Queue[Header], threads: int = 1) -> Iterator[Miner]:
     miner = Miner(found.put, threads=threads)
     try:
         yield miner

@@ -80,7 +80,7 @@ async def is_shut_out(port: int, context: ssl.SSLContext) -> bool:
         reader, writer = await asyncio.open_connection("127.0.0.1", port, ssl=context)
         heard = await reader.read(1)
         writer.close()
-    except (OSError, ssl.SSLError):
+    except OSError, ssl.SSLError:
         return True
     return heard == b""
 
@@ -92,7 +92,7 @@ class RawPeer:
         self.reader, self.writer = reader, writer
 
     @classmethod
-    async def dial(cls, port: int, seed: bytes = MALLORY) -> "RawPeer":
+    async def dial(cls, port: int, seed: bytes = MALLORY) -> RawPeer:
         return cls(*await asyncio.open_connection("127.0.0.1", port, ssl=context_for(seed, server=False)))
 
     def say(self, payload: bytes, tag: int = 0) -> None:

@@ -59,7 +59,7 @@ async def answer(client: RpcClient, method: str, *parameters: object) -> object:
         try:
             if (found := await client.call(method, *parameters)) is not None:
                 return found
-        except (Unreachable, RpcError):
+        except Unreachable, RpcError:
             pass
         await asyncio.sleep(0.05)
 

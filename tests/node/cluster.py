@@ -65,7 +65,7 @@ class Cluster:
         self._timers: dict[tuple[int, str], int] = {}
         self._index = {signer.public_key: index for index, signer in enumerate(self.signers)}
 
-    def start(self, *indexes: int, resets: tuple = ()) -> "Cluster":
+    def start(self, *indexes: int, resets: tuple = ()) -> Cluster:
         """Create and connect these nodes (all by default); `resets` are in their data folders."""
         for index in indexes or range(len(self.signers)):
             beneficiary = sha256(self.signers[index].public_key)[:20]
@@ -114,7 +114,7 @@ class Cluster:
         parcel = node.gate.open(frame, Ed25519Verifier())
         self._do(index, node.handle(Delivered(self.now, sender, parcel)))
 
-    def run(self, ms: int) -> "Cluster":
+    def run(self, ms: int) -> Cluster:
         """Let virtual time pass."""
         until = self.now + ms * MILLISECOND
         while True:

@@ -50,7 +50,7 @@ class TermCluster(Cluster):
         self._unpaid = iter(_transfers(self.genesis.chain_id))
         self.paid: list[bytes] = []
 
-    def start(self, *indexes: int, resets: tuple = ()) -> "TermCluster":
+    def start(self, *indexes: int, resets: tuple = ()) -> TermCluster:
         for index in indexes or range(len(self.signers)):
             self.stores[index] = FailingStore(self.stores[index], index)
         super().start(*indexes, resets=resets)

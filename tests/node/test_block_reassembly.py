@@ -42,7 +42,7 @@ class Proposal:
     def claims(self) -> tuple[Claim, ...]:
         return (Claim(self.sender, b"", b""),)
 
-    def with_block(self, block: Block) -> "Proposal":
+    def with_block(self, block: Block) -> Proposal:
         return Proposal(self.header, block)
 
 

@@ -36,7 +36,7 @@ class Life:
         self.said: list[str] = []
         self.wait(0)
 
-    def wait(self, seconds: int, **changes: object) -> "Life":
+    def wait(self, seconds: int, **changes: object) -> Life:
         """Apply `changes` to the facts and let `seconds` pass."""
         self.facts = replace(self.facts, **changes)  # type: ignore[arg-type]  # names and values of Facts
         for _ in range(max(1, seconds)):

@@ -123,7 +123,7 @@ def promises_in(node: Node, effect: Effect) -> tuple[Any, ...]:
 class Run:
     """A run without faults, with each node's engine effects."""
 
-    def __init__(self, case: str, until: Callable[["Run"], bool], interval: int = 3 * SECOND) -> None:
+    def __init__(self, case: str, until: Callable[[Run], bool], interval: int = 3 * SECOND) -> None:
         world = simulation(case, interval).world
         self.nodes: list[Any] = [host.node for host in world.hosts]
         self.effects: dict[Node, list[Effect]] = {node: [] for node in self.nodes}

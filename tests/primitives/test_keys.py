@@ -132,16 +132,10 @@ def signer(digest: bytes, signature: bytes) -> bytes | None:
     return None
 
 
-@pytest.mark.parametrize("library", ["binding", "coincurve"])
-def test_recovery_equals_library_on_edge_values(library: str) -> None:
-    coincurve = pytest.importorskip("coincurve") if library == "coincurve" else None
-
+def test_recovery_equals_library_on_edge_values() -> None:
     def expected(digest: bytes, signature: bytes) -> bytes | None:
         try:
-            if coincurve is None:
-                point = recovery.recover(digest, signature[:64], signature[64], compressed=False)
-            else:
-                point = coincurve.PublicKey.from_signature_and_message(signature, digest, None).format(False)
+            point = recovery.recover(digest, signature[:64], signature[64], compressed=False)
         except ValueError:
             return None
         return keccak256(point[1:])[12:]

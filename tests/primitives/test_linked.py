@@ -11,7 +11,7 @@ from raclette.primitives.linked import Linked
 class Part(Linked):
     __slots__ = ("above", "below", "notes")
 
-    def __init__(self, below: "Part | None") -> None:
+    def __init__(self, below: Part | None) -> None:
         self.below = below
         self.above: tuple[Part, ...] = ()
         self.notes = [b"note"]

@@ -13,7 +13,7 @@ from room import Room
 def room(tmp_path):
     try:
         subprocess.run(["unshare", "--net", "--mount", "--uts", "true"], capture_output=True, check=True)
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         report_missing("Linux's namespaces, and root to make them")
     for program in ("ip", "nft", "tc"):
         if not shutil.which(program):

@@ -52,14 +52,14 @@ class Terminal:
             self._copier.join(PATIENCE_S)
         return self._file.read_text(errors="replace")
 
-    def shows(self, words: str) -> "Terminal":
+    def shows(self, words: str) -> Terminal:
         """Wait until the output has these words; fail at once if the command has ended without them."""
         with suppress(AssertionError):
             eventually(lambda: words in self.text or self.process.poll() is not None, words, seconds=PATIENCE_S)
         assert words in self.text, f"{self._file} lacks {words!r}:\n{self.text}"
         return self
 
-    def enter(self, *lines: str) -> "Terminal":
+    def enter(self, *lines: str) -> Terminal:
         self.process.stdin.write("".join(f"{line}\n" for line in lines).encode())
         self.process.stdin.flush()
         return self
@@ -127,7 +127,7 @@ class Host:
         """Return the addresses, with ports, at which the host's programs listen."""
         return {row.split()[3] for row in self.run("ss --listening --tcp --numeric --no-header").splitlines()}
 
-    def plug_into(self, switch: "Host", address: str, gateway: str = "") -> None:
+    def plug_into(self, switch: Host, address: str, gateway: str = "") -> None:
         switch.run(f"ip link add to-{self.name} type veth peer name eth0 netns {self.pid}")
         switch.run(f"ip link set to-{self.name} master ports up")
         self.run("ip link set eth0 up")

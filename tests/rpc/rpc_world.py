@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
 from threading import Thread
-from typing import Any, TypeVar
+from typing import Any
 
 from waiting import SkippingLoop, SteadyLoop, elapse
 
@@ -48,13 +48,12 @@ ACCOUNTS = 5
 BALANCE = 100 * ETHER
 # Extra data of each block: longer than Ethereum allows, as with simplex and senate.
 EXTRA_DATA = b"cheese" * 7
-T = TypeVar("T")
 
 
 class Stream:
     """An unbounded queue of notices."""
 
-    def __init__(self, backend: "FakeBackend", kinds: tuple[type, ...]) -> None:
+    def __init__(self, backend: FakeBackend, kinds: tuple[type, ...]) -> None:
         self._backend, self.kinds = backend, kinds
         self.queue: asyncio.Queue[Notice] = asyncio.Queue()
 
@@ -102,7 +101,7 @@ class FakeBackend:
     # The host's side
 
     @property
-    def view(self) -> "FakeBackend":
+    def view(self) -> FakeBackend:
         return self
 
     def beside(self) -> list:
@@ -326,7 +325,7 @@ class World:
     def ws_url(self) -> str:
         return f"ws://{self.host}:{self.port}"
 
-    def do(self, action: Callable[[], T]) -> T:
+    def do[T](self, action: Callable[[], T]) -> T:
         """Run `action` in the server's loop and wait for it."""
         done: Future[T] = Future()
 

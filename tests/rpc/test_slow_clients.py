@@ -73,7 +73,7 @@ class WebSocket:
         self.frames: list[Frame] = []
         self.answers_pings = True
 
-    async def open(self) -> "WebSocket":
+    async def open(self) -> WebSocket:
         self.protocol.send_request(self.protocol.connect())
         while self.protocol.state.name != "OPEN":
             await self.step()

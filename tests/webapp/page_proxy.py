@@ -69,7 +69,11 @@ class _Forward(BaseHTTPRequestHandler):
             answer = {"id": None, "error": {"code": -32600, "message": "batch too large"}}
         else:
             answer = proxy.client.post(proxy.target, json=asked).json()
-            answer = list(map(self.altered, methods, answer)) if calls is asked else self.altered(methods[0], answer)
+            answer = (
+                list(map(self.altered, methods, answer, strict=True))
+                if calls is asked
+                else self.altered(methods[0], answer)
+            )
         if not proxy.lost.intersection(methods):
             self.reply(json.dumps(answer).encode(), proxy.headers)
 

@@ -309,7 +309,7 @@ def test_board_election_of_200_survives_a_missing_trustee_and_a_killed_validator
     board = [sum(weight for weight, marked, _ in votes if number in marked) for number in range(5)]
     motion = [sum(weight for weight, _, answer in votes if answer == number) for number in range(3)]
     assert [int(row["votes"]) for row in counts] == [*board, blank, *motion]
-    assert all(text in printed for text in (TITLE, *map("{} {} ".format, CANDIDATES, board)))
+    assert all(text in printed for text in (TITLE, *map("{} {} ".format, CANDIDATES, board, strict=False)))
     assert "Save as CSV" not in printed
     write_archive(audit, archive := io.BytesIO())
     assert failed_checks(archive.getvalue(), tmp_path) == set()

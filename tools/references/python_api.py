@@ -97,7 +97,7 @@ def names_of(module: str) -> list[str]:
     own = _definitions(module)
     if "__all__" in own:
         return ast.literal_eval(own["__all__"].value)
-    return [name for name, node in own.items() if name[0] != "_" and "TypeVar(" not in _lines(module)[node.lineno - 1]]
+    return [name for name, node in own.items() if name[0] != "_"]
 
 
 @cache
@@ -182,7 +182,13 @@ def _entry(one: Definition) -> str:
                 about = "\n\n".join(filter(None, [about, _prose(ast.get_docstring(method) or "")]))
             elif not re.match("_(?!_call__)", method.name) and "overload" not in _decorators(method):
                 methods.setdefault(method.name, _member(one, method))
-    head = "\n".join([*marks, f"class {one.name}{bases}" + ":" * bool(body), textwrap.indent("\n".join(body), "    ")])
+    head = "\n".join(
+        [
+            *marks,
+            f"class {one.name}{_type_parameters(node)}{bases}" + ":" * bool(body),
+            textwrap.indent("\n".join(body), "    "),
+        ]
+    )
     return "\n\n".join(filter(None, [f"### `{one.name}`", _code(head.rstrip()), about, "\n".join(methods.values())]))
 
 
@@ -216,8 +222,12 @@ def _decorators(function: ast.FunctionDef) -> set[str]:
     return set(map(ast.unparse, function.decorator_list))
 
 
+def _type_parameters(node: ast.ClassDef | ast.FunctionDef) -> str:
+    return f"[{', '.join(map(ast.unparse, node.type_params))}]" if node.type_params else ""
+
+
 def _signature(function: ast.FunctionDef, *, wrap: bool = False) -> str:
-    start = f"{'async ' * isinstance(function, ast.AsyncFunctionDef)}def {function.name}("
+    start = f"{'async ' * isinstance(function, ast.AsyncFunctionDef)}def {function.name}{_type_parameters(function)}("
     arguments = re.sub(r"(?<=[\w\]'])=(?!=)", " = ", ast.unparse(function.args))
     end = ")" + (" -> " + ast.unparse(function.returns).strip("'") if function.returns else "")
     if wrap and len(start + arguments + end) > _WIDTH:

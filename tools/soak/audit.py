@@ -84,7 +84,7 @@ def read_log(text: str) -> list[dict[str, Any]]:
     for line in text.splitlines():
         try:
             events.append(dict(json.loads(line)))
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             events.append({"event": line, "level": "error" if "Traceback" in line else "info"})
     return events
 

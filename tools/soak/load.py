@@ -62,7 +62,7 @@ class Load:
                     await asyncio.wait_for(node.client.call("eth_sendRawTransaction", "0x" + raw.hex()), ANSWER_S)
                     transfer.acknowledged_by, transfer.acknowledged_at = node.name, time.monotonic()
                     return
-                except (Unreachable, RpcError, TimeoutError):
+                except Unreachable, RpcError, TimeoutError:
                     pass
                 finally:
                     del self._asking[name]

@@ -131,7 +131,7 @@ class Network:
         self.pruning: list[Node] = []
         self.term = self._joined = 0
 
-    async def __aenter__(self) -> "Network":
+    async def __aenter__(self) -> Network:
         return self
 
     async def __aexit__(self, *_: object) -> None:

@@ -10,16 +10,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from itertools import count
 from pathlib import Path
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 # The longest wait for anything. Wine on a busy machine is slow.
 PATIENCE_SECONDS = 300
 _direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
-def until(found: Callable[[], T | None], what: str) -> T:
+def until[T](found: Callable[[], T | None], what: str) -> T:
     """Return the first true result of `found`, which may raise OSError meanwhile."""
     deadline = time.monotonic() + PATIENCE_SECONDS
     while time.monotonic() < deadline:
@@ -46,7 +44,7 @@ def coins_of(url: str, address: str) -> float:
 class Program:
     """A program that keeps running, with its output in a file."""
 
-    def __init__(self, process: "subprocess.Popen[bytes]", log: Path) -> None:
+    def __init__(self, process: subprocess.Popen[bytes], log: Path) -> None:
         self.process, self._log = process, log
 
     @property
@@ -120,7 +118,7 @@ class Terminal:
                 process.kill()
 
 
-def run_steps(steps: Sequence[Callable[[T], None]], prepare: Callable[[str], T]) -> None:
+def run_steps[T](steps: Sequence[Callable[[T], None]], prepare: Callable[[str], T]) -> None:
     """Run the steps, two at a time, on what `prepare` returns for their names. Exit with 1 if any has failed."""
 
     def passes(step: Callable[[T], None]) -> bool:

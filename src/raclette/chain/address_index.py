@@ -16,7 +16,7 @@ the contract for the current balance.
 from collections.abc import Callable, Iterator, Sequence
 from heapq import merge
 from itertools import groupby
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.chain.ledger import Ledger, Transaction, optional_members
 from raclette.chain.receipt import Receipt
@@ -73,7 +73,7 @@ class Place(NamedTuple):
         return ((self.number << _INDEX_BITS | self.position) << _INDEX_BITS | self.log).to_bytes(PLACE_BYTES)
 
     @classmethod
-    def decode(cls, data: bytes) -> "Place":
+    def decode(cls, data: bytes) -> Place:
         """Decode the output of `encode`."""
         packed = int.from_bytes(data)
         return cls(packed >> 2 * _INDEX_BITS, packed >> _INDEX_BITS & _INDEX_MAX, packed & _INDEX_MAX)
@@ -83,7 +83,7 @@ class Place(NamedTuple):
 START, END = Place(0, 0), Place((1 << 8 * NUMBER_BYTES) - 1, 0)
 
 
-MentionFinder: TypeAlias = Callable[[Transaction, Receipt], set[Mention]]
+type MentionFinder = Callable[[Transaction, Receipt], set[Mention]]
 
 
 def mention_finder(ledger: Ledger) -> MentionFinder:

@@ -15,7 +15,7 @@ which the caller then writes atomically. *Pruning* deletes old blocks; their hea
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Sequence
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -54,8 +54,6 @@ TREE_PREFIX = b"tree/"
 HASH_BYTES = 32
 # The most decoded headers in the cache, at about 1.5 KiB each. Consensus protocols often read recent ancestors.
 HEADERS_CACHED_MAX = 2048
-
-_T = TypeVar("_T")
 
 
 def number_key(number: int) -> bytes:
@@ -108,7 +106,7 @@ class Archive:
         self.store = store
         self._headers: OrderedDict[bytes, Header] = OrderedDict()
 
-    def _read_decoded(self, table: Table, key: bytes, decode: Callable[[bytes], _T]) -> _T | None:
+    def _read_decoded[T](self, table: Table, key: bytes, decode: Callable[[bytes], T]) -> T | None:
         data = self.store.get(table, key)
         if data is None:
             return None

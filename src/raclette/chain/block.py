@@ -26,7 +26,7 @@ class Block:
     transactions: tuple[bytes, ...] = ()
 
     @classmethod
-    def with_hashes(cls, header: Header, transactions: tuple[bytes, ...], hashes: tuple[bytes, ...]) -> "Block":
+    def with_hashes(cls, header: Header, transactions: tuple[bytes, ...], hashes: tuple[bytes, ...]) -> Block:
         """Create a block without hashing its body. The caller guarantees that `hashes` match `transactions`."""
         block = cls(header, transactions)
         block.__dict__["transaction_hashes"] = hashes  # `cached_property` looks here; `frozen` does not guard it
@@ -63,7 +63,7 @@ class Block:
         return rlp.encode([self.header.encoded, self.encoded_body])
 
     @classmethod
-    def decode(cls, data: bytes) -> "Block":
+    def decode(cls, data: bytes) -> Block:
         """Decode the output of `encoded`. Raises DecodeError."""
         header, body = rlp.decode_list(data, 2)
         return cls(Header.decode(rlp.as_bytes(header)), cls.decode_body(rlp.as_bytes(body)))

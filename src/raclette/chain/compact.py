@@ -13,7 +13,6 @@ peer has supplied every transaction; until then, the failure discards the sugges
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from copy import copy
 from enum import IntEnum
-from typing import TypeAlias
 
 from raclette.chain.block import BLOCK_BYTES_MAX, BLOCK_TRANSACTIONS_MAX, Block
 from raclette.chain.header import Header
@@ -24,9 +23,9 @@ from raclette.primitives.errors import DecodeError, InvalidBlock
 from raclette.primitives.hashing import keccak256
 
 # Finds a mempool transaction by its short id.
-Lookup: TypeAlias = Callable[[bytes], Transaction | None]
+type Lookup = Callable[[bytes], Transaction | None]
 # Computes the transactions root of raw transactions.
-Root: TypeAlias = Callable[[Sequence[bytes]], bytes]
+type Root = Callable[[Sequence[bytes]], bytes]
 
 
 def encode_short_ids(transaction_hashes: Iterable[bytes]) -> bytes:
@@ -149,7 +148,7 @@ class Reassembly:
     def _empty(self) -> None:
         self._raws, self._hashes, self.size = [None] * len(self._ids), self._ids.copy(), 0
 
-    def for_peer(self) -> "Reassembly":
+    def for_peer(self) -> Reassembly:
         """Return a copy for one peer's answers. After the first stage it is empty, so that it can prove a fault."""
         other = copy(self)
         other._raws, other._hashes = self._raws.copy(), self._hashes.copy()

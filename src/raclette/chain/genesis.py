@@ -86,7 +86,7 @@ class Genesis:
     unused: tuple[str, ...] = field(default=(), compare=False)
 
     @classmethod
-    def from_json(cls, source: str | bytes | Mapping[str, Any]) -> "Genesis":
+    def from_json(cls, source: str | bytes | Mapping[str, Any]) -> Genesis:
         """Parse text or loaded JSON. Raises ConfigError with the path and accepted values of every mistake."""
         mistakes = ErrorCollector()
         genesis = cls.examine(source, mistakes)
@@ -94,7 +94,7 @@ class Genesis:
         return genesis
 
     @classmethod
-    def examine(cls, source: str | bytes | Mapping[str, Any], mistakes: ErrorCollector) -> "Genesis":
+    def examine(cls, source: str | bytes | Mapping[str, Any], mistakes: ErrorCollector) -> Genesis:
         """Parse like `from_json`, but collect errors in `mistakes` and substitute defaults.
 
         An invalid protocol or ledger becomes "". Raises ConfigError if `source` is not a JSON object.
@@ -160,7 +160,7 @@ class Genesis:
                 return keccak256(without_alloc)
             # `alloc` can be huge, so it has a faster encoder. Splice it in as the first key; [1:] drops the "{".
             return keccak256(b'{"alloc":' + _canonical_alloc(self.alloc) + b"," + without_alloc[1:])
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             # Find the offending value: `check_plain` raises ConfigError with its path.
             check_plain(self.protocol_parameters, "config.protocol")
             check_plain(self.ledger_parameters, "config.ledger")

@@ -133,11 +133,11 @@ class Header:
         fields = self._fields()
         return keccak256(rlp.encode(fields[:13] + fields[15:]))  # 13 is `mix_hash`, and 14 is `nonce`
 
-    def sealed_with(self, nonce: bytes) -> "Header":
+    def sealed_with(self, nonce: bytes) -> Header:
         """Return a copy with another nonce (8 bytes)."""
         return replace(self, nonce=nonce)
 
-    def known_as(self, name: bytes) -> "Header":
+    def known_as(self, name: bytes) -> Header:
         """Return a copy whose `hash` is `name`, whatever its fields hash to.
 
         A development chain that continues another chain uses this, so that its first block keeps the original's hash.
@@ -148,7 +148,7 @@ class Header:
         return copy
 
     @classmethod
-    def decode(cls, data: bytes) -> "Header":
+    def decode(cls, data: bytes) -> Header:
         """Decode a header from RLP. Raises DecodeError."""
         if len(data) > ENCODED_BYTES_MAX:
             raise DecodeError("header-size", f"{len(data)} bytes, at most {ENCODED_BYTES_MAX}")
@@ -157,7 +157,7 @@ class Header:
         return header
 
     @classmethod
-    def from_items(cls, items: list[Item]) -> "Header":
+    def from_items(cls, items: list[Item]) -> Header:
         """Build a header from RLP items, checking their sizes. Raises DecodeError."""
         later = len(items) - HEADER_FIELDS
         blob_gas = items[HEADER_FIELDS + 1] if later > 1 else b""

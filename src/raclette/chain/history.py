@@ -50,7 +50,7 @@ class OldState(StateReader):
         self._reader, self._flat = reader, flat
         self._next_number_key = number_key(number + 1)
 
-    def on_snapshot(self, snapshot: Reader) -> "OldState":
+    def on_snapshot(self, snapshot: Reader) -> OldState:
         """Return the same state over a store snapshot."""
         return OldState(snapshot, FlatState(snapshot), int.from_bytes(self._next_number_key) - 1)
 

@@ -282,7 +282,7 @@ class OptionalMembers(NamedTuple):
     awaits_block: Callable[[StateReader], bool] | None = None
     # Returns the addresses other than the sender that a transaction involves, for the explorer's address index. Order
     # and duplicates do not matter. It must be pure.
-    mentions: Callable[[Transaction, Receipt], Iterable["Mention"]] = lambda transaction, receipt: ()
+    mentions: Callable[[Transaction, Receipt], Iterable[Mention]] = lambda transaction, receipt: ()
     # Returns the gas that a transaction with this recipient, data and access list uses. Raises Refused. RPC also takes
     # the presence of this hook to mean that the ledger has Ethereum's account records and transactions.
     gas_for: Callable[[bytes | None, bytes, AccessList], int] | None = None
@@ -294,7 +294,7 @@ class OptionalMembers(NamedTuple):
     # compare it with their clocks every `idle_seconds`.
     next_deadline: Callable[[StateReader], int | None] = lambda state: None
     # The chain's own currency, whose supply genesis fixes; None for the default unit, coins of 10**18 wei.
-    own_currency: "Currency | None" = None
+    own_currency: Currency | None = None
     # Has the arguments of `check_at`, but is called only for the node's own clients. Raises Refused if the transaction
     # would fail in a block made now, for example after a deadline. If a deadline passes once a transaction is pooled,
     # `execute` should include it as failed, not skip it: a pooled transaction makes validators expect a block.

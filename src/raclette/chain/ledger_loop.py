@@ -1,13 +1,12 @@
 """The common loop of `Ledger.execute`: run transactions in order up to the gas limit."""
 
 from collections.abc import Callable, Iterable
-from typing import TypeAlias
 
 from raclette.chain.ledger import BlockContext, Execution, Transaction
 from raclette.chain.receipt import Receipt
 from raclette.primitives.errors import InvalidBlock
 
-Attempt: TypeAlias = Callable[[Transaction], bool | str]
+Attempt = Callable[[Transaction], bool | str]
 """Execute one transaction. Returns whether it succeeded, which its receipt says; or, if it cannot be executed now, the
 reason (a slug), and then nothing has changed."""
 

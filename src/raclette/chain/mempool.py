@@ -23,7 +23,6 @@ from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import chain, takewhile
-from typing import TypeAlias
 
 from raclette.chain.header import Header
 from raclette.chain.ledger import (
@@ -54,7 +53,7 @@ FULL_RATIO = 0.9
 # Fee of a transaction that the next block cannot contain at any price: below every base fee.
 BARRED = -1
 # A ledger's optional hook `check_after(transaction, its pooled predecessors, state)`. Raises Refused.
-CheckAfter: TypeAlias = Callable[[Transaction, Sequence[Transaction], StateReader], None]
+type CheckAfter = Callable[[Transaction, Sequence[Transaction], StateReader], None]
 
 
 @dataclass(frozen=True, slots=True)

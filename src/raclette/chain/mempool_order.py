@@ -22,7 +22,6 @@ negative fee marks a transaction that the next block cannot include, and still r
 from bisect import bisect_left
 from collections.abc import Container, Iterator, Mapping
 from heapq import heapify, heappop, heappush
-from typing import TypeAlias
 
 from raclette.chain.ledger import Transaction
 from raclette.primitives.errors import Misuse
@@ -48,7 +47,7 @@ class Entry:
         *("lane", "since", "transaction", "turn"),
     )
 
-    def __init__(self, transaction: Transaction, lane: "Lane", arrival: int, since: int, cost: int, fee: int) -> None:
+    def __init__(self, transaction: Transaction, lane: Lane, arrival: int, since: int, cost: int, fee: int) -> None:
         self.transaction = transaction
         self.fee = fee
         self.lane = lane
@@ -94,10 +93,10 @@ class Lane:
 
 
 # (-fee, turn, entry): unique by turn, so entries are never compared.
-_HeadItem: TypeAlias = tuple[int, int, Entry]
+type _HeadItem = tuple[int, int, Entry]
 # (is pending, floor, -arrival, serial number, entry): the smallest is evicted first. One entry can have several items,
 # so the serial number keeps them unique.
-_TailItem: TypeAlias = tuple[bool, int, int, int, Entry]
+type _TailItem = tuple[bool, int, int, int, Entry]
 
 
 def is_pending(entry: Entry) -> bool:

@@ -29,7 +29,7 @@ class Log(NamedTuple):
         return [self.address, self.topics, self.data]
 
     @classmethod
-    def from_fields(cls, item: Item) -> "Log":
+    def from_fields(cls, item: Item) -> Log:
         """Build a log from RLP items. Raises DecodeError."""
         parts = as_list(item)
         if len(parts) != 3 or len(as_list(parts[1])) > TOPICS_MAX:
@@ -55,7 +55,7 @@ class Move(NamedTuple):
         return [int_to_bytes(self.kind), self.sender, self.receiver, int_to_bytes(self.value)]
 
     @classmethod
-    def from_fields(cls, item: Item) -> "Move":
+    def from_fields(cls, item: Item) -> Move:
         """Build a move from RLP items. Raises DecodeError."""
         parts = [as_bytes(part) for part in as_list(item)]
         if len(parts) != 4:
@@ -127,7 +127,7 @@ class Receipt(NamedTuple):
         return _encode_receipt(self.succeeded, self.cumulative_gas, self.type, logs)
 
     @classmethod
-    def decode(cls, data: bytes) -> "Receipt":
+    def decode(cls, data: bytes) -> Receipt:
         """Decode the consensus encoding. Raises DecodeError.
 
         The bloom filter is neither checked nor kept: `encode` derives it from the logs again.

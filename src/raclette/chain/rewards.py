@@ -5,7 +5,7 @@ the miners of stale blocks that the block references.
 """
 
 from dataclasses import replace
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.chain.header import ADDRESS_BYTES
 from raclette.chain.ledger import BlockContext, Ledger, StateWriter
@@ -23,7 +23,7 @@ class Split(NamedTuple):
 
 
 # In the ledger's smallest unit. An integer goes to the beneficiary alone.
-Reward: TypeAlias = int | Split
+type Reward = int | Split
 # First byte of a stored `Split`. A plain reward is stored without leading zeros, so it never begins with this byte.
 _SPLIT = b"\0"
 

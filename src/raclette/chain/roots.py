@@ -14,7 +14,6 @@ node has `WIDTH` refs: one for each hex digit (nibble), and a value, which is em
 
 from collections.abc import Callable, Sequence
 from functools import lru_cache
-from typing import TypeAlias
 
 from raclette.chain.header import EMPTY_ROOT
 from raclette.chain.trie.nodes import EMBED_BELOW, EMPTY_REF, WIDTH, ref_of
@@ -29,7 +28,7 @@ LEAVES_CACHED = 4_096
 REPEATING_BYTES_MAX = 300
 
 # Returns the ref of an item's leaf whose remaining path is empty.
-LeafRef: TypeAlias = Callable[[bytes], bytes]
+type LeafRef = Callable[[bytes], bytes]
 
 
 def ordered_root(items: Sequence[bytes], *, repeat: bool = False) -> bytes:

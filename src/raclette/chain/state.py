@@ -22,14 +22,14 @@ record, like a word in an inverted index. The keys found may repeat or be outdat
 from collections.abc import Collection, Iterable, Iterator
 from enum import Enum
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 
 from raclette.chain.ledger import StateReader
 from raclette.chain.state_index import Indexer, Indexes, candidates_in
 from raclette.store.contract import Reader, Table
 
 # State values by key. None means that the key is deleted or absent.
-Changes: TypeAlias = dict[bytes, bytes | None]
+Changes = dict[bytes, bytes | None]
 
 # The most cached entries of the flat state, at about 250 bytes each. A full cache is emptied.
 CACHED_ENTRIES_MAX = 100_000
@@ -106,12 +106,12 @@ def keys_over(below: Iterable[bytes], changes: Changes, prefix: bytes) -> list[b
 
 
 # (number of the newest block in it, how many blocks it holds, values, their indexes).
-_Segment: TypeAlias = tuple[int, int, Changes, Indexes]
+type _Segment = tuple[int, int, Changes, Indexes]
 
 
 # A memo for one move of the base, so that layers that shared their preserved values still share them afterwards:
 # id(old values) -> (old values, merged values). Holding the old dictionary keeps its id from being reused.
-MergeMemo: TypeAlias = dict[int, tuple[Changes, Changes]]
+type MergeMemo = dict[int, tuple[Changes, Changes]]
 
 
 class StateLayer:
@@ -154,7 +154,7 @@ class StateLayer:
             yield from self._preserved_indexes.candidates(indexer, term, self._preserved.items)
         yield from self._base.candidates(indexer, term)
 
-    def child(self, number: int, changes: Changes) -> "StateLayer":
+    def child(self, number: int, changes: Changes) -> StateLayer:
         """Return the layer of the child block `number`, which made `changes`. Do not modify those afterwards."""
         segments: list[_Segment] = [(number, 1, changes, Indexes()), *self._segments]
         # Merge the two newest segments while the newer one holds at least as many blocks (item 1 of a segment).
@@ -197,7 +197,7 @@ class StateLayer:
         self._segments = tuple(segment for segment in self._segments if segment[0] > base_number)
         self._maps = self._list_maps()
 
-    def on_snapshot(self, snapshot: Reader) -> "StateLayer":
+    def on_snapshot(self, snapshot: Reader) -> StateLayer:
         """Return the same state over a store snapshot, which stays valid while the chain changes."""
         return StateLayer(FlatState(snapshot), self._segments, self._preserved)
 

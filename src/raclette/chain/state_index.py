@@ -13,12 +13,12 @@ a term. The caller must read each candidate from the state to confirm it.
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.chain.ledger import StateReader
 
 # (key, record) pairs. The record is None if the key was deleted.
-_Rows: TypeAlias = Iterable[tuple[bytes, bytes | None]]
+type _Rows = Iterable[tuple[bytes, bytes | None]]
 
 
 class Indexer(NamedTuple):

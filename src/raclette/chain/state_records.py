@@ -2,15 +2,13 @@
 
 from collections.abc import Callable
 from functools import wraps
-from typing import ParamSpec, TypeVar
 
 from raclette.primitives.errors import DecodeError, StoreDamaged
 
-_Arguments = ParamSpec("_Arguments")
-_Value = TypeVar("_Value")
 
-
-def decodes_record(read: Callable[_Arguments, _Value]) -> Callable[_Arguments, _Value]:
+def decodes_record[**Arguments, Value](
+    read: Callable[Arguments, Value],
+) -> Callable[Arguments, Value]:
     """Decorate a reader of state records: a malformed one raises StoreDamaged, so that no peer is blamed for it.
 
     Bad input must never look like a damaged store. So the reader must parse nothing but state records, and no key that
@@ -18,7 +16,7 @@ def decodes_record(read: Callable[_Arguments, _Value]) -> Callable[_Arguments, _
     """
 
     @wraps(read)
-    def checked(*arguments: _Arguments.args, **keywords: _Arguments.kwargs) -> _Value:
+    def checked(*arguments: Arguments.args, **keywords: Arguments.kwargs) -> Value:
         try:
             return read(*arguments, **keywords)
         except (DecodeError, ValueError) as error:

@@ -6,14 +6,14 @@ start and end of its payload.
 Source: EIP-2930 (access list), EIP-4844 (blobs), EIP-7702 (authorizations).
 """
 
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.keys import ADDRESS_BYTES
 from raclette.primitives.rlp import as_bytes, bytes_to_int, header_at, int_to_bytes
 
-AccessList: TypeAlias = tuple[tuple[bytes, tuple[bytes, ...]], ...]
+AccessList = tuple[tuple[bytes, tuple[bytes, ...]], ...]
 
 
 class SignedAuthorization(NamedTuple):

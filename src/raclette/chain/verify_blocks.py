@@ -47,7 +47,7 @@ class RangeReport:
 
 
 VerifyRange = Callable[[range], RangeReport]
-Reports = Generator[RangeReport, None, None]
+Reports = Generator[RangeReport]
 
 
 def split(numbers: range) -> Iterator[range]:
@@ -238,7 +238,7 @@ class BlockCheck:
             try:
                 block = self._archive.block(self._archive.need_header(value[:HASH_BYTES]))
                 is_there = keccak256(block.transactions[int.from_bytes(value[HASH_BYTES:])]) == key
-            except (StoreDamaged, IndexError):
+            except StoreDamaged, IndexError:
                 is_there = False
             if not is_there or not self._is_kept_canonical(Table.BODIES, value[:HASH_BYTES]):
                 yield problem(Table.INDEX, key, "no such transaction")

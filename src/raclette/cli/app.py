@@ -90,8 +90,8 @@ class Group(TyperGroup):
     """The root or a group of the table. Its `commands` only have names and summaries, for shell completion."""
 
     def __init__(self, *, path: Words = (), **settings: Any) -> None:
-        listed = {name: TyperCommand(name, help=entry.summary) for name, entry in below(path).items()}
-        super().__init__(**settings | {"commands": listed})
+        settings["commands"] = {name: TyperCommand(name, help=entry.summary) for name, entry in below(path).items()}
+        super().__init__(**settings)
         self.path = path
 
     def get_help(self, ctx: Any) -> str:

@@ -8,9 +8,8 @@ entry too. `ENTRIES` is derived from `SECTIONS`.
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
-F = TypeVar("F", bound=Callable[..., object])
 Words = tuple[str, ...]
 
 
@@ -252,7 +251,7 @@ def below(path: Words) -> dict[str, Entry]:
     return {words[-1]: entry for words, entry in ENTRIES.items() if words[:-1] == path}
 
 
-def examples(*lines: str) -> Callable[[F], F]:
+def examples[F: Callable[..., object]](*lines: str) -> Callable[[F], F]:
     """Return a decorator that gives a command's function the example lines of its help."""
 
     def decorate(function: F) -> F:
@@ -262,7 +261,7 @@ def examples(*lines: str) -> Callable[[F], F]:
     return decorate
 
 
-def takes_numbers(function: F) -> F:
+def takes_numbers[F: Callable[..., object]](function: F) -> F:
     """Make a command treat `-1` as an argument, not an option, so that it can report its own error."""
     vars(function)["takes_numbers"] = True  # `cli/app.py` looks for this attribute
     return function

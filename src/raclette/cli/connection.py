@@ -4,7 +4,6 @@ import asyncio
 import re
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import TypeVar
 
 from raclette.cli.command_horizon import command_horizon
 from raclette.cli.destination import warn_of_other_chain
@@ -16,15 +15,12 @@ from raclette.wallet.client import RpcClient
 from raclette.wallet.pins import pin_first_use
 from raclette.wallet.rpc_errors import FalseAnswer, RpcError, last_node
 
-R = TypeVar("R")
-Client = TypeVar("Client", bound=RpcClient)
-
 _INSUFFICIENT_FUNDS = re.compile(
     r"insufficient funds.*?(?:balance|have) (\d+),? (?:queued cost (\d+), )?(?:tx cost|want) (\d+)"
 )
 
 
-def at_node(rpc: str, work: Callable[[RpcClient], Awaitable[R]], wallet: Path | None = None) -> R:
+def at_node[R](rpc: str, work: Callable[[RpcClient], Awaitable[R]], wallet: Path | None = None) -> R:
     """Do `work` with a client of the node at the URL `rpc`. Raises Unreachable, RpcError, and what `work` raises.
 
     Commands that only read pass their `wallet` folder. A warning is then printed if the wallet expects another chain at
@@ -40,7 +36,7 @@ def at_node(rpc: str, work: Callable[[RpcClient], Awaitable[R]], wallet: Path | 
     return with_client(RpcClient(rpc), work_and_pin)
 
 
-def with_client(client: Client, work: Callable[[Client], Awaitable[R]]) -> R:
+def with_client[Client: RpcClient, R](client: Client, work: Callable[[Client], Awaitable[R]]) -> R:
     """Do `work` in a new event loop, then close the client.
 
     If the node is behind, a command that reads warns, and one that signs waits: see `lagging_nodes`.

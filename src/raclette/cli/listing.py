@@ -48,7 +48,7 @@ def write_rows(
     def cell(column: str, value: object) -> object:
         return as_text(value) if column in _NAME_COLUMNS and isinstance(value, str) else value
 
-    table = [columns, *(list(map(cell, columns, row)) for row in rows)]
+    table = [columns, *(list(map(cell, columns, row, strict=False)) for row in rows)]
     content = to_csv(table, ";" if decimal_comma else ",", [*notes, *lag_notes()])
     write_file(path, content, 0o600 if is_secret else None)
     print_notes([f"wrote {len(rows):,} row{'s' * (len(rows) != 1)} to {path}"])

@@ -88,5 +88,5 @@ def _parse_zone(name: str | None) -> tzinfo:
     name = name or _local_zone_name()
     try:
         return UTC if name in ("UTC", "Etc/UTC") else ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except ZoneInfoNotFoundError, ValueError, OSError:
         raise ConfigError(f"time zone {name!r} is unknown here; give one such as --zone Europe/Zurich") from None

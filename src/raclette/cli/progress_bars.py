@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from rich.progress import Progress
 
 
-def progress_bar(*, elapsed: bool = False, wanted: bool = True) -> "Progress":
+def progress_bar(*, elapsed: bool = False, wanted: bool = True) -> Progress:
     """Return a transient progress bar that shows the time left, or the time `elapsed` if no end is known."""
     from rich.progress import (
         BarColumn,

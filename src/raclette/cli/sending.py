@@ -26,7 +26,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import typer
 
@@ -77,8 +77,6 @@ from raclette.wallet.sending import (
     send_once,
 )
 
-R = TypeVar("R")
-
 
 @dataclass
 class Sender:
@@ -99,7 +97,7 @@ class Sender:
     def __post_init__(self) -> None:
         self.fee_max = FEE_MAX if self.max_fee is None else parse_amount(self.max_fee)  # in wei
 
-    def run(self, rpc: str, work: Callable[[RpcClient], Awaitable[R]]) -> R:
+    def run[R](self, rpc: str, work: Callable[[RpcClient], Awaitable[R]]) -> R:
         """Run `work` with a client of the node at `rpc`.
 
         If an equal transaction is already pending, ask the user whether to send a second one, or raise Refused if there
@@ -168,7 +166,7 @@ class Sender:
                 # differs only in that a recovery of a lost key has since given the payer or payee a new address.
                 # In that case it returns the earlier outcomes, each with the key "sent_before".
                 results = await sent_before(client, request, taken, len(steps))
-            except (RpcError, Refused, Unreachable):
+            except RpcError, Refused, Unreachable:
                 if len(steps) > 1 and (count := len(record.transactions)):
                     warn(f"{count} of {len(steps)} transactions are sent; repeat the command to send the rest")
                 raise

@@ -7,17 +7,13 @@ report that it cannot tell whether it is up to date.
 
 from collections.abc import Callable
 from functools import wraps
-from typing import ParamSpec, TypeVar
 
 from raclette.cli.command_horizon import command_horizon
 from raclette.cli.output import errors, readable
 from raclette.node.horizon import Horizon
 
-P = ParamSpec("P")
-R = TypeVar("R")
 
-
-def signs(command: Callable[P, R]) -> Callable[P, R]:
+def signs[**P, R](command: Callable[P, R]) -> Callable[P, R]:
     """Make a command wait until its node has caught up before it reads anything, even an account's name.
 
     The node's doubt is printed at the end, unless the command succeeds and the doubt `is_outdated`: it has ended, or a

@@ -8,7 +8,7 @@ validator set) from there to a final block, and checks each answer against that 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -23,7 +23,6 @@ from raclette.wallet.pins import Pins, parse_fingerprint
 if TYPE_CHECKING:
     from raclette.wallet.proven_client import ProvenClient
 
-R = TypeVar("R")
 
 Verify = Annotated[
     bool,
@@ -39,7 +38,7 @@ Fingerprint = Annotated[
 ]
 
 
-def proven_client(rpc: str, wallet: Path | None, fingerprint: str | None) -> "ProvenClient":
+def proven_client(rpc: str, wallet: Path | None, fingerprint: str | None) -> ProvenClient:
     """Return a client for the chain of --fingerprint, or else of the wallet's pins. Raises ConfigError."""
     from raclette.wallet.proven_client import ProvenClient
 
@@ -62,14 +61,14 @@ class Reader:
     fingerprint: str | None
     proven: dict[str, Any] | None = None
 
-    def run(self, work: Callable[[RpcClient], Awaitable[R]]) -> R:
+    def run[R](self, work: Callable[[RpcClient], Awaitable[R]]) -> R:
         """Run `work` with a client of the node; with --verify, all of its calls are proven at one block."""
         if not self.verify:
             if self.fingerprint is not None:
                 raise ConfigError("--fingerprint works only with --verify; add --verify, or remove --fingerprint")
             return at_node(self.rpc, work, Wallet(self.wallet).folder)
 
-        async def verified(client: "ProvenClient") -> R:
+        async def verified(client: ProvenClient) -> R:
             await client.anchor()  # selects and verifies the block
             result, header = await work(client), client.header
             self.proven = {

@@ -8,12 +8,12 @@ result's size. This module writes the wrappers, in LLVM IR, that convert from an
 import ctypes
 from collections.abc import Callable, Sequence
 from types import ModuleType
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.compiler.kernels.translate import identity, translate
 from raclette.compiler.machine_code import MachineCode, load_llvm
 
-BytesFunction: TypeAlias = Callable[..., bytes]
+type BytesFunction = Callable[..., bytes]
 
 # Without a fixed maximum size, the result's buffer is this much larger than all arguments together.
 EXTRA_RESULT_BYTES = 32

@@ -125,7 +125,7 @@ def _plain_host(text: str) -> str:
         if ":" in plain:
             IPv6Address(plain)  # raises for any other use of a colon, such as host:port
         parse_host_port(host_and_port(plain, 0))  # only checks the syntax; the port is a dummy
-    except (ConfigError, ValueError):
+    except ConfigError, ValueError:
         raise ValueError("accepted: a host name or IP address, without a port") from None
     return plain
 

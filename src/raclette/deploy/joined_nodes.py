@@ -80,5 +80,5 @@ def _has_other_sample(folder: Path, chain: ChainIdentity) -> bool:
         store, identity = open_existing(folder / DATA / "db")
         store.close()
         return identity.genesis_hash != chain.genesis_hash and read_genesis(folder / GENESIS).extra_data == SAMPLE_MARK
-    except (RacletteError, OSError):
+    except RacletteError, OSError:
         return False

@@ -256,7 +256,7 @@ def _last_port(config: Path) -> int:
     """Return a process's last peer port, at which nodes that have joined look for it; 0 if it is unknown."""
     try:
         return parse_host_port(read_toml(config)["network"]["listen"])[1]
-    except (OSError, ConfigError, LookupError, TypeError):
+    except OSError, ConfigError, LookupError, TypeError:
         return 0
 
 

@@ -30,7 +30,7 @@ class Wires(Protocol):
     def prefix(self, node: int) -> list[str]:
         """Return the arguments to put before the node's command line, such as those that enter a network namespace."""
 
-    def make_node(self, index: int, name: str, folder: Path, seed: bytes) -> "LocalNode | None":
+    def make_node(self, index: int, name: str, folder: Path, seed: bytes) -> LocalNode | None:
         """Return a node that starts in a special way, or None for a local process. `seed` is its private key."""
 
     async def command(self, words: dict[str, Any]) -> dict[str, Any]:
@@ -52,7 +52,7 @@ class Loopback:
     def prefix(self, node: int) -> list[str]:
         return []
 
-    def make_node(self, index: int, name: str, folder: Path, seed: bytes) -> "LocalNode | None":
+    def make_node(self, index: int, name: str, folder: Path, seed: bytes) -> LocalNode | None:
         return None
 
     async def command(self, words: dict[str, Any]) -> dict[str, Any]:

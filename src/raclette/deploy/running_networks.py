@@ -60,7 +60,7 @@ def running_networks() -> list[RunningNetwork]:
         folder = parse_path(FOLDER)
         if files := visible(folder, "*.json"):
             claim_folder(folder)
-    except (OSError, ConfigError):
+    except OSError, ConfigError:
         return []
     return sorted(filter(None, map(_read_if_locked, files)))
 

@@ -157,7 +157,7 @@ def _kind_and_root(document: Mapping[str, Any]) -> tuple[str, bytes | None]:
         # Anvil's first block states the root of an empty state, so only a later block's root can be verified.
         root = _parse_hash(headers[-1]["stateRoot"], "stateRoot") if len(headers) > 1 else None
         return "a state of Anvil", root
-    except (TypeError, KeyError):
+    except TypeError, KeyError:
         raise ConfigError(
             "'blocks' is malformed in this state file; accepted: Anvil's list of blocks with headers"
         ) from None

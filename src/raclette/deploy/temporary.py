@@ -31,7 +31,7 @@ class TemporaryNetwork:
         self.kept: Path | None = None
         self.own_keys: list[Path] = []
 
-    def __enter__(self) -> "TemporaryNetwork":
+    def __enter__(self) -> TemporaryNetwork:
         self.folder = Path(tempfile.mkdtemp(prefix=TEMPORARY_PREFIX)).resolve()
         return self
 

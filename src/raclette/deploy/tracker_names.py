@@ -28,7 +28,7 @@ async def find_holder(tracker: PeerAddress, chain: ChainIdentity, seed: bytes, n
                 if message.HasField("resolved"):
                     is_held = message.resolved.HasField("record")
                     return PeerRecord.from_wire(message.resolved.record, chain.chain_id) if is_held else None
-    except (TimeoutError, PeerFault):
+    except TimeoutError, PeerFault:
         return None
     finally:
         await transport.stop()

@@ -12,7 +12,7 @@ import asyncio
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from raclette.chain.header import Header
 from raclette.chain.indexing import Index
@@ -28,7 +28,6 @@ from raclette.rpc.methods.terms import no_terms
 if TYPE_CHECKING:  # a development chain loads no protocol
     from raclette.protocols.terms import Approvals
 
-T = TypeVar("T")
 
 # Blocks mined before yielding to the event loop; they take a few milliseconds.
 BLOCKS_PER_TURN = 8
@@ -130,7 +129,7 @@ class DevBackend:
                 self._on_block(mined)
         return mined is not None
 
-    async def run_fetching(self, work: Callable[[], T]) -> T:
+    async def run_fetching[T](self, work: Callable[[], T]) -> T:
         """Return `work()`. On a fork, it may run repeatedly, as missing state is fetched. Raises ForkError."""
         origin = self.dev.origin
         return work() if origin is None else await origin.run_fetching(work)
@@ -225,7 +224,7 @@ class DevBackend:
         await self.mine()
         return head
 
-    async def submit_approvals(self, approvals: "Approvals") -> None:
+    async def submit_approvals(self, approvals: Approvals) -> None:
         raise no_terms(self.dev.genesis.protocol)  # approvals are votes for a change of validators
 
     def host_info(self) -> dict[str, Any]:

@@ -12,7 +12,7 @@ regenerates R's blocks from its description, puts B back, restores B's inputs an
 """
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain
@@ -28,7 +28,7 @@ from raclette.store.contract import Store
 INPUTS_PRUNED_ABOVE = 4_096
 
 # A segment: a whole deleted idle run, or one block that was built on it, with the block's reward.
-Detached: TypeAlias = IdleRun | tuple[Block, Reward]
+type Detached = IdleRun | tuple[Block, Reward]
 
 
 class BlockInputs(NamedTuple):

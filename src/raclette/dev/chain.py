@@ -416,7 +416,7 @@ class DevChain:
             Moment(genesis.hash, edits={}, waiting=(), now=now, fixed=None, coinbase=self.genesis.coinbase)
         )
 
-    def reset_copy(self) -> "DevChain":
+    def reset_copy(self) -> DevChain:
         """Return another chain in memory with the same genesis, clock and settings, as `reset` would leave this one."""
         another = DevChain(self.genesis, clock=self.clock)
         another._restore_settings(self._settings_now())

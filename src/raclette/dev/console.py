@@ -82,20 +82,20 @@ class _ConsoleWatcher:
     def __init__(self, lines: list[str], steps: Iterator[int]) -> None:
         self._lines, self._steps = lines, steps
 
-    def enter(self, call: "Call") -> None:
+    def enter(self, call: Call) -> None:
         line = read_line(call.data) if call.code_address == CONSOLE else None
         if line is not None:
             self._lines.append(line)
 
-    def step(self, frame: "Frame", opcode: "Opcode | None") -> None:
+    def step(self, frame: Frame, opcode: Opcode | None) -> None:
         if next(self._steps, None) is None:
             raise _StepLimit
 
-    def leave(self, frame: "Frame", ending: "CallResult") -> None:
+    def leave(self, frame: Frame, ending: CallResult) -> None:
         """Do nothing."""
 
 
-def call_output(ledger: "Evm", message: Message, context: BlockContext, state: StateWriter) -> list[str]:
+def call_output(ledger: Evm, message: Message, context: BlockContext, state: StateWriter) -> list[str]:
     """Return the console output of a read-only call."""
     lines: list[str] = []
     with suppress(_StepLimit, Refused):
@@ -106,7 +106,7 @@ def call_output(ledger: "Evm", message: Message, context: BlockContext, state: S
 
 
 def block_output(
-    ledger: "Evm", context: BlockContext, messages: Sequence[Message], state: StateWriter
+    ledger: Evm, context: BlockContext, messages: Sequence[Message], state: StateWriter
 ) -> list[list[str]]:
     """Return each transaction's console output, re-executing the block on its parent's state."""
     steps, outputs = iter(range(STEPS_MAX)), [list[str]() for _ in messages]

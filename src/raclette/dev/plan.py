@@ -102,5 +102,5 @@ def keys_of(genesis: Genesis) -> list[AccountKey]:
 def _parse_key(value: object) -> AccountKey | None:
     try:
         return AccountKey(parse_hex(str(value)))
-    except (ValueError, Misuse):
+    except ValueError, Misuse:
         return None

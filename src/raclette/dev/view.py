@@ -142,7 +142,7 @@ class DevView(BlockReads):
     def syncing(self) -> SyncProgress | None:
         return None
 
-    def facts(self) -> "Facts":
+    def facts(self) -> Facts:
         from raclette.node.health.conditions import Facts
 
         return Facts(height=self.head.number, final=self.head.number)

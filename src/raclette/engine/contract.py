@@ -20,7 +20,7 @@ FORK-n, TERM-n and REP-n are rules of forks.md, terms.md and repetition.md in sp
 
 from collections.abc import Callable, Container, Mapping
 from itertools import repeat
-from typing import Any, NamedTuple, Protocol, TypeAlias, runtime_checkable
+from typing import Any, NamedTuple, Protocol, runtime_checkable
 
 from raclette.chain.block import Block
 from raclette.chain.header import ZERO_ADDRESS, ZERO_NONCE, Header
@@ -38,7 +38,7 @@ from raclette.primitives.signing import Claim, Signer
 from raclette.primitives.units import SECOND
 
 # Finds a header by its block hash.
-Lookup: TypeAlias = Callable[[bytes], Header | None]
+Lookup = Callable[[bytes], Header | None]
 
 
 class Draft(NamedTuple):
@@ -348,4 +348,4 @@ class EngineSetup(NamedTuple):
     descendants_max: int = DESCENDANTS_MAX
 
 
-EngineFactory: TypeAlias = Callable[[EngineSetup], Engine]
+EngineFactory = Callable[[EngineSetup], Engine]

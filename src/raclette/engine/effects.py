@@ -5,7 +5,7 @@ come back as events (`engine.events`). A *record* is a key and value that the en
 quorum's signatures on a block. Peers are named by their node ids.
 """
 
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.chain.header import Header
 from raclette.engine.message import Message
@@ -120,7 +120,7 @@ class Accuse(NamedTuple):
     evidence: bytes = b""
 
 
-Effect: TypeAlias = (
+Effect = (
     Persist
     | Broadcast
     | Publish

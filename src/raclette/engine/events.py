@@ -4,13 +4,13 @@ They come from the *host*, the node or simulator that drives the engine. Each ca
 (virtual time in the simulator). A *certificate* is a quorum's signatures that prove a block final.
 """
 
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.message import Message
 
-NodeId: TypeAlias = bytes
+NodeId = bytes
 
 
 class Started(NamedTuple):
@@ -80,4 +80,4 @@ class Pending(NamedTuple):
     patient: bool = False
 
 
-Event: TypeAlias = Started | Received | Gathered | BlockReceived | TimerFired | Sealed | Pending
+Event = Started | Received | Gathered | BlockReceived | TimerFired | Sealed | Pending

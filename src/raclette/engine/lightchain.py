@@ -207,11 +207,11 @@ class LightChain:
         """Keep a certificate with a block, final or not. Raises KeyError if the block is unknown."""
         self._certificates[self._blocks[block_hash].hash] = certificate
 
-    def durable_copy(self) -> "LightChain":
+    def durable_copy(self) -> LightChain:
         """Return what survives a simulated crash: the final branch and its certificates, with an empty mempool."""
         return self.as_of(self.finalized, self.finalized, self._certificates)
 
-    def as_of(self, head: Header, final: Header, certificates: Mapping[bytes, bytes]) -> "LightChain":
+    def as_of(self, head: Header, final: Header, certificates: Mapping[bytes, bytes]) -> LightChain:
         """Return a copy with only the branch of `head` and its certificates, final up to `final`."""
         copy = LightChain(self.chain_id, self.genesis)
         copy.roll, copy.rolls = self.roll, self.rolls

@@ -44,7 +44,7 @@ class CarriesBlock(Message, Protocol):
     def block(self) -> Block | None:
         """The block, or None while the body is still missing."""
 
-    def with_block(self, block: Block) -> "Message":
+    def with_block(self, block: Block) -> Message:
         """Return the message with its block, whose header equals `header`."""
 
 

@@ -93,7 +93,7 @@ def signed_as(engine: Engine, signatures: IdealSignatures, author: bytes, payloa
                 if len(signature) != len(claim.signature):
                     return None
                 payload = payload.replace(claim.signature, signature)
-    except (DecodeError, PeerFault):
+    except DecodeError, PeerFault:
         pass
     return None
 

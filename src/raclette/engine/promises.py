@@ -10,7 +10,7 @@ makes several for each vote, and frozen ones take three times as long.
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.engine.message import Message
 from raclette.primitives.rlp import header_at
@@ -50,10 +50,10 @@ class InnerPromises:
     """
 
     scope: bytes
-    promises: Sequence["Promise"]
+    promises: Sequence[Promise]
 
 
-Promise: TypeAlias = VotePromise | LockPromise | InnerPromises
+Promise = VotePromise | LockPromise | InnerPromises
 
 
 class PromiseReader(NamedTuple):

@@ -13,14 +13,11 @@ Bob, in real time, and watches their callbacks through the `Listener`s `at_alice
 
 import asyncio
 from collections.abc import Callable
-from typing import TypeVar
 
 from raclette.live.transport.contract import PeerAddress, PeerHello, Service, Transport
 from raclette.live.transport.limits import TransportLimits
 from raclette.node.host import Lane
 from raclette.primitives.units import SECOND
-
-T = TypeVar("T", bound=Transport)
 
 # Timeout of one expectation; a healthy transport needs milliseconds.
 TIMEOUT_SECONDS = 20.0
@@ -74,7 +71,9 @@ class Listener:
             raise AssertionError(f"timed out while waiting for this: {what}") from None
 
 
-async def check_transport(make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]) -> None:
+async def check_transport[T: Transport](
+    make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]
+) -> None:
     """Run every check. Raises AssertionError naming the promise that was broken."""
     await _check_frames_arrive_whole_and_in_order(make, address_of)
     await _check_a_lower_lane_overtakes(make, address_of)
@@ -89,7 +88,7 @@ def _expect(condition: bool, promise: str) -> None:
         raise AssertionError(promise)
 
 
-async def _start_linked_pair(
+async def _start_linked_pair[T: Transport](
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress], limits: TransportLimits
 ) -> tuple[T, Listener, T, Listener]:
     """Start two transports, dial the second from the first, and wait until both are connected."""
@@ -103,7 +102,7 @@ async def _start_linked_pair(
     return alice, at_alice, bob, at_bob
 
 
-async def _check_frames_arrive_whole_and_in_order(
+async def _check_frames_arrive_whole_and_in_order[T: Transport](
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]
 ) -> None:
     alice, at_alice, bob, at_bob = await _start_linked_pair(make, address_of, TransportLimits())
@@ -130,7 +129,7 @@ async def _check_frames_arrive_whole_and_in_order(
     await alice.stop()
 
 
-async def _check_a_lower_lane_overtakes(
+async def _check_a_lower_lane_overtakes[T: Transport](
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]
 ) -> None:
     alice, _, bob, at_bob = await _start_linked_pair(make, address_of, TransportLimits())
@@ -148,7 +147,7 @@ async def _check_a_lower_lane_overtakes(
     await bob.stop()
 
 
-async def _check_a_full_lane_drops(
+async def _check_a_full_lane_drops[T: Transport](
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]
 ) -> None:
     limits = TransportLimits(lane_frames_max=(10, 10, 10))  # the capacity of each lane
@@ -163,7 +162,7 @@ async def _check_a_full_lane_drops(
     await bob.stop()
 
 
-async def _check_a_lost_peer_is_dialled_again(
+async def _check_a_lost_peer_is_dialled_again[T: Transport](
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]
 ) -> None:
     alice, at_alice, bob, at_bob = await _start_linked_pair(
@@ -177,7 +176,7 @@ async def _check_a_lost_peer_is_dialled_again(
     await bob.stop()
 
 
-async def _check_a_banned_peer_stays_away(
+async def _check_a_banned_peer_stays_away[T: Transport](
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]
 ) -> None:
     # Alice redials every 10 to 20 ms, so only the ban of half a second keeps the link down.
@@ -194,7 +193,7 @@ async def _check_a_banned_peer_stays_away(
     await bob.stop()
 
 
-async def _check_both_dial_one_link(
+async def _check_both_dial_one_link[T: Transport](
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress]
 ) -> None:
     """Two peers that dial each other at once must keep one connection, without a lost frame or an `on_down`."""

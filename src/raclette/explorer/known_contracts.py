@@ -241,7 +241,7 @@ def _parse_file(path: str, mtime_ns: int, upload_bytes_max: int) -> _File:
             contracts = [Compiled("", b"", Interface([]), sources={Path(path).name: text})]
         else:
             contracts = parse_contracts(text, path) if '"abi"' in text or '"sources"' in text else []
-    except (ConfigError, Misuse):
+    except ConfigError, Misuse:
         return _File(mtime_ns, 0, [])
     return _File(mtime_ns, size if is_upload else 0, contracts)
 

@@ -42,7 +42,7 @@ class LiveUpdates:
         """Return the event stream."""
         return Page(b"retry: 3000\n\n", kind="text/event-stream", headers=_HEADERS, more=self._stream_updates(context))
 
-    async def _stream_updates(self, context: Context) -> AsyncGenerator[bytes, None]:
+    async def _stream_updates(self, context: Context) -> AsyncGenerator[bytes]:
         """Yield the current update and later ones. A slow viewer skips some, but never the latest.
 
         The first viewer starts the task that renders updates, and the last one to leave cancels it.

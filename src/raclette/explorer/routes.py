@@ -2,7 +2,6 @@
 
 import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import TypeAlias
 from urllib.parse import quote
 
 from raclette.explorer.known_contracts import ArtifactIndex
@@ -33,7 +32,7 @@ from raclette.rpc.http.site import Page, PageRequest
 log = logging.getLogger("raclette.explorer")
 
 # A page handler; it takes the reader and the path segments after the first.
-PageHandler: TypeAlias = Callable[..., Awaitable[PageContent]]
+type PageHandler = Callable[..., Awaitable[PageContent]]
 # Handlers by first path segment and number of further segments. `block`, `tx`, `address` and `token` are EIP-3091's.
 _PAGES: dict[tuple[str, int], PageHandler] = {
     ("", 0): overview.show,

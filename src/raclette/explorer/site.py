@@ -4,13 +4,12 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
-from typing import TypeAlias
 
 from raclette.rpc.http.site import Page, PageRequest
 
 log = logging.getLogger("raclette.explorer")
 
-RequestHandler: TypeAlias = Callable[[PageRequest], Awaitable[Page]]
+type RequestHandler = Callable[[PageRequest], Awaitable[Page]]
 
 
 class Explorer:

@@ -92,5 +92,5 @@ async def _call_getter(context: Context, address: bytes, function: str) -> Any:
         call = await prepare_call(context, fields, context.view.head, accounts={}, block={})  # no overrides
         result = await call.ask()
         return STANDARD_TOKEN_ABI.answer(function, result.output) if result.succeeded else None
-    except (RpcError, DecodeError):
+    except RpcError, DecodeError:
         return None

@@ -39,7 +39,7 @@ class Outcome(NamedTuple):
     events: tuple[TokenEvent, ...] = ()
 
     @classmethod
-    def at(cls, receipts: Sequence[Receipt], index: int) -> "Outcome":
+    def at(cls, receipts: Sequence[Receipt], index: int) -> Outcome:
         """Return the outcome of the transaction at this index, given all receipts of its block."""
         receipt = receipts[index]
         events = tuple(filter(None, map(_token_event, receipt.logs)))

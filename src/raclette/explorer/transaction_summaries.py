@@ -11,7 +11,7 @@ entry points, `summarise` and `summarise_treasury`.
 """
 
 from contextlib import suppress
-from typing import NamedTuple, TypeAlias, assert_never
+from typing import NamedTuple, assert_never
 
 from raclette.chain.ledger import Ledger, Transaction
 from raclette.chain.transaction import EthereumTransaction
@@ -115,8 +115,8 @@ class Choice(NamedTuple):
     number: int
 
 
-Part: TypeAlias = str | AccountRef | Coins | TokenAmount | Quoted | Choice
-Story: TypeAlias = tuple[Part, ...]
+type Part = str | AccountRef | Coins | TokenAmount | Quoted | Choice
+type Story = tuple[Part, ...]
 
 
 def summarise(

@@ -10,7 +10,7 @@ in nanoseconds.
 """
 
 from enum import IntEnum
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 
 class Topic(IntEnum):
@@ -118,9 +118,7 @@ class TimerFired(NamedTuple):
     moving: frozenset[bytes] = frozenset()
 
 
-Event: TypeAlias = (
-    PeerUp | PeerDown | GotItems | GotIHave | GotGraft | GotPrune | Publish | Learned | Offer | TimerFired
-)
+type Event = PeerUp | PeerDown | GotItems | GotIHave | GotGraft | GotPrune | Publish | Learned | Offer | TimerFired
 
 
 class Deliver(NamedTuple):
@@ -155,4 +153,4 @@ class SetTimer(NamedTuple):
     delay: int
 
 
-Effect: TypeAlias = Deliver | SendItems | SendControl | SetTimer
+type Effect = Deliver | SendItems | SendControl | SetTimer

@@ -7,11 +7,11 @@ Checking it around each run keeps results from before and after an edit from bei
 from collections.abc import Callable, Iterator
 from functools import partial
 
-from raclette.lab.workers import Died, Item, Result, each
+from raclette.lab.workers import Died, each
 from raclette.sim.measured_code import MeasuredCode
 
 
-def run_with_code_check(code: MeasuredCode, run: Callable[[Item], Result], item: Item) -> Result:
+def run_with_code_check[Item, Result](code: MeasuredCode, run: Callable[[Item], Result], item: Item) -> Result:
     """Return `run(item)`. Raises ConfigError if this process's code differs from `code` before or after the run."""
     code.confirm()
     result = run(item)
@@ -19,7 +19,7 @@ def run_with_code_check(code: MeasuredCode, run: Callable[[Item], Result], item:
     return result
 
 
-def each_run(
+def each_run[Item, Result](
     code: MeasuredCode, run: Callable[[Item], Result], items: list[Item], jobs: int
 ) -> Iterator[tuple[Item, Result | Died]]:
     """Yield each item with its result, or with `Died` if its worker died, from up to `jobs` processes.

@@ -63,7 +63,7 @@ def as_text(axes: Sequence[Axis], rows: Sequence[Row]) -> str:
     header, first_rows = _excerpt(axes, rows)
     cells = [header, *([digits(cell) if isinstance(cell, float) else str(cell) for cell in row] for row in first_rows)]
     widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
-    return "\n".join([*("  ".join(map(str.rjust, row, widths)) for row in cells), _size_note(rows)])
+    return "\n".join([*("  ".join(map(str.rjust, row, widths, strict=True)) for row in cells), _size_note(rows)])
 
 
 def _excerpt(axes: Sequence[Axis], rows: Sequence[Row]) -> tuple[list[str], list[list[Any]]]:

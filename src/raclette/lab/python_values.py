@@ -89,7 +89,7 @@ def _make_axis(key: Any, given: Any) -> Axis:
     if len(set(map(tuple, points))) < len(points):
         raise ConfigError(f"over {name}: a value occurs twice")
     # Transpose the points into one axis for each key, and link the others to the first.
-    first, *others = map(Axis, keys, zip(*points, strict=True))
+    first, *others = map(Axis, keys, zip(*points, strict=True), strict=True)
     return Axis(first.key, first.values, tuple(others))
 
 

@@ -41,8 +41,9 @@ can sign it, as can `raclette ledger send add 5`.
 # with instrumented (*watched*) integers, which charge steps for the size of a result before computing it.
 
 import json
+from annotationlib import Format
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import cache
+from functools import cache, partial
 from inspect import signature
 from itertools import takewhile
 from typing import Any
@@ -374,7 +375,7 @@ class OwnLedger(Accounts):
             raise Misuse(f"query {path!r} needs {excess}") from None
         except Refused as refused:
             raise Misuse(text_of(refused)) from None
-        except (KeyboardInterrupt, MachineRefuses, StoreDamaged, StoreRefused):
+        except KeyboardInterrupt, MachineRefuses, StoreDamaged, StoreRefused:
             raise  # these concern the node, not the query
         except BaseException as error:
             raise Misuse(f"query {path!r}: {describe_error(error)}") from error
@@ -415,7 +416,7 @@ class OwnLedger(Accounts):
             call_user_code(run_action, steps=steps)
         except Refused as refused:
             rejection = refused.reason, text_of(refused)
-        except (TooLarge, MachineRefuses, MemoryError, RecursionError, StoreDamaged, StoreRefused):
+        except TooLarge, MachineRefuses, MemoryError, RecursionError, StoreDamaged, StoreRefused:
             raise  # the caller handles `TooLarge`; the others depend on this machine, so replicas would disagree
         except Exception as error:
             rejection = RAISED, f"{name}: {describe_error(error)}"
@@ -445,7 +446,7 @@ _STANDARD_QUERIES: Mapping[str, Callable[[Sequence[Any], StateReader], Any]] = {
 }
 
 
-_signature = cache(signature)
+_signature = cache(partial(signature, annotation_format=Format.FORWARDREF))
 
 
 def _parse_integer(digits: str) -> int:

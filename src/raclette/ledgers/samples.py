@@ -36,7 +36,7 @@ class Demand:
     value_max: int = 1_000
     values: Sequence[int] = ()  # if given, the amount of each transaction in order
     outputs: tuple[int, int] = ONE_OUTPUT
-    calls: Sequence["Call"] = ()
+    calls: Sequence[Call] = ()
 
 
 def payers_of(genesis: Genesis, demand: Demand) -> list[int]:

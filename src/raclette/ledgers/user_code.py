@@ -14,7 +14,7 @@ from itertools import pairwise
 from pathlib import PurePath
 from traceback import walk_tb
 from types import FrameType
-from typing import TypeVar, cast
+from typing import cast
 
 from raclette.chain.ledger import StateReader, StateWriter
 from raclette.ledgers.steps import RUNNING, STEPS_PER_ACCESS, OutOfSteps, Steps, make_room, spend
@@ -27,8 +27,6 @@ SPARE_BYTES = 64 * 1024 * 1024
 MESSAGE_CHARS_MAX = 500
 # The packages whose frames stand between a ledger and user code.
 _FRAMEWORK_PACKAGES = ("raclette", "contextlib")
-
-Result = TypeVar("Result")
 
 
 class TooLarge(Exception):
@@ -63,7 +61,7 @@ class GuardedState:
         spend(len(keys))  # one more step for each key
         return keys
 
-    def read(self, reader: Callable[..., Result], *arguments: object) -> Result:
+    def read[Result](self, reader: Callable[..., Result], *arguments: object) -> Result:
         """Return `reader(state, *arguments)`, charged as one state access however much the reader does."""
         try:
             steps = RUNNING.get()  # the step counter of the running user code; None outside it
@@ -97,7 +95,7 @@ class GuardedState:
     def _writer(self) -> StateWriter:
         return cast(StateWriter, self._state)
 
-    def _charged_access(self, method: Callable[..., Result], *arguments: object) -> Result:
+    def _charged_access[Result](self, method: Callable[..., Result], *arguments: object) -> Result:
         """Call a method of the state for a fixed number of steps, and remember a failure of the store."""
         try:
             steps = RUNNING.get()
@@ -111,7 +109,7 @@ class GuardedState:
             raise
 
 
-def call_user_code(function: Callable[..., Result], *arguments: object, steps: Steps) -> Result:
+def call_user_code[Result](function: Callable[..., Result], *arguments: object, steps: Steps) -> Result:
     """Call `function` within the limits of `steps`. Its own exceptions propagate.
 
     Raises TooLarge if it exceeds those or the memory, and EndsProgram if it exits. Raises MemoryError or RecursionError
@@ -134,7 +132,9 @@ def call_user_code(function: Callable[..., Result], *arguments: object, steps: S
     raise TooLarge(f"more than {steps.limit:,} steps (steps_max)")
 
 
-def _call_translating_errors(function: Callable[..., Result], arguments: tuple[object, ...], steps: Steps) -> Result:
+def _call_translating_errors[Result](
+    function: Callable[..., Result], arguments: tuple[object, ...], steps: Steps
+) -> Result:
     """Run the counted call, and translate exhausted resources and exits into the errors of `call_user_code`."""
     try:
         return steps.call(function, *arguments)
@@ -146,7 +146,7 @@ def _call_translating_errors(function: Callable[..., Result], arguments: tuple[o
         if error.errno in (errno.EMFILE, errno.ENFILE):  # even pure code opens files: `strptime` imports on first use
             raise MachineRefuses("too many open files to run the ledger's code: raise the limit (ulimit -n)") from error
         raise
-    except (Exception, KeyboardInterrupt):
+    except Exception, KeyboardInterrupt:
         raise
     except BaseException as error:
         if _comes_from_signal(error):

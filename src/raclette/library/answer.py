@@ -63,7 +63,7 @@ class Answer:
         return hash(int(self))
 
     @classmethod
-    def refused(cls, refusal: Refused, transaction_hash: bytes = b"") -> "Answer":
+    def refused(cls, refusal: Refused, transaction_hash: bytes = b"") -> Answer:
         """Return the answer for a refused transaction. One that is already pending counts as accepted."""
         if refusal.reason == "already-known":
             return cls(Status.ACCEPTED, refusal.reason, transaction_hash)
@@ -71,7 +71,7 @@ class Answer:
         return cls(status, f"{refusal.reason}: {refusal}", transaction_hash)
 
     @classmethod
-    def fault(cls, fault: PeerFault, block_hash: bytes = b"") -> "Answer":
+    def fault(cls, fault: PeerFault, block_hash: bytes = b"") -> Answer:
         """Return the answer for a rejected block: RETRY if it is early or its parent is unknown."""
         is_temporary = isinstance(fault, NotYet | UnknownParent)
         return cls(Status.RETRY if is_temporary else Status.INVALID, str(fault), block_hash)
@@ -86,7 +86,7 @@ class Undecided(Answer):
     __slots__ = ()
 
     @classmethod
-    def of(cls, transaction_hash: bytes) -> "Undecided":
+    def of(cls, transaction_hash: bytes) -> Undecided:
         """Return the answer for the transaction with this hash."""
         return cls(Status.RETRY, "waits for a block", transaction_hash)
 

@@ -6,12 +6,10 @@ import threading
 from collections.abc import Callable, Coroutine
 from concurrent.futures import CancelledError, Future
 from concurrent.futures import TimeoutError as FutureTimeout
-from typing import Any, TypeVar
+from typing import Any
 
 from raclette.primitives.errors import Misuse, RacletteError
 from raclette.system.loop import new_loop
-
-T = TypeVar("T")
 
 # Calls take milliseconds; after this long the thread is considered stuck.
 CALL_SECONDS_MAX = 120.0
@@ -47,7 +45,7 @@ class Background:
         self._thread = threading.Thread(target=self._run, name=f"raclette-{name}", daemon=True)
         self._thread.start()
 
-    def run(self, work: Coroutine[Any, Any, T], timeout: float | None = CALL_SECONDS_MAX) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T], timeout: float | None = CALL_SECONDS_MAX) -> T:
         """Run `work` on the loop and return its result, within `timeout` seconds unless that is None.
 
         Raises NotRunning, TimeoutError, and what `work` raises.
@@ -72,7 +70,7 @@ class Background:
                 "call the peer's methods inside your `valid` function"
             )
 
-    def _submit(self, work: Coroutine[Any, Any, T], *, is_last: bool = False) -> "Future[T]":
+    def _submit[T](self, work: Coroutine[Any, Any, T], *, is_last: bool = False) -> Future[T]:
         """Schedule `work` on the loop. With `is_last`, refuse all later work."""
         try:
             self.check_thread()
@@ -86,7 +84,7 @@ class Background:
             self._closed = is_last
             return asyncio.run_coroutine_threadsafe(work, self._loop)
 
-    def _result_of(self, future: "Future[T]", timeout: float | None) -> T:
+    def _result_of[T](self, future: Future[T], timeout: float | None) -> T:
         try:
             return future.result(timeout)
         except FutureTimeout:
@@ -97,7 +95,7 @@ class Background:
         except CancelledError:
             raise NotRunning("this peer was closed meanwhile") from None
 
-    def call(self, function: Callable[[], T]) -> T:
+    def call[T](self, function: Callable[[], T]) -> T:
         """Run a plain function as `run` does."""
 
         async def work() -> T:

@@ -24,7 +24,7 @@ class Block(block.Block):
             ) from None
 
     @classmethod
-    def of(cls, found: block.Block, decode: Callable[[bytes], Transaction]) -> "Block":
+    def of(cls, found: block.Block, decode: Callable[[bytes], Transaction]) -> Block:
         """Wrap a chain's block; `decode` is the ledger's."""
         wrapped = cls(found.header, found.transactions)
         # The base class is frozen, so write to the instance's dictionary directly.

@@ -371,7 +371,7 @@ class Blockchain(WithoutDataCrit):
         valid: Valid | None = None,
         identity: Identity | None = None,
         store: Store | None = None,
-    ) -> "Blockchain":
+    ) -> Blockchain:
         """Load the text or bytes of `to_json`, verifying every block. `valid` must be the rule in genesis.
 
         Raises DecodeError (malformed document), InvalidBlock (with the block's number), ConfigError.

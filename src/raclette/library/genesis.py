@@ -161,7 +161,7 @@ def digest_of(valid: Valid | None) -> bytes:
     """Return a hash of the rule's own code, without comments, docstrings and layout; empty if it has no source."""
     try:
         tree = ast.parse(dedent(getsource(valid))) if valid else None
-    except (OSError, TypeError, SyntaxError, TokenError):  # the last two if its file has changed
+    except OSError, TypeError, SyntaxError, TokenError:  # the last two if its file has changed
         return b""
     if tree is None or not isinstance(function := tree.body[0], ast.FunctionDef):
         return b""

@@ -19,7 +19,7 @@ class Identity:
     seed: bytes = field(default_factory=lambda: os.urandom(SEED_BYTES), repr=False)
 
     @classmethod
-    def kept_in(cls, folder: Path) -> "Identity":
+    def kept_in(cls, folder: Path) -> Identity:
         """Load the identity from `folder`, creating its key if needed. Raises ConfigError."""
         return cls(load_or_create_key(folder / "node.key"))
 

@@ -26,7 +26,7 @@ from contextvars import ContextVar
 from functools import partial
 from pathlib import Path
 from threading import TIMEOUT_MAX
-from typing import Any, TypeVar
+from typing import Any
 
 from raclette.chain import block as chain_block
 from raclette.chain.genesis import Genesis
@@ -64,7 +64,6 @@ from raclette.store.slow_work_notice import disable_notice
 
 __all__ = ["Peer"]
 
-T = TypeVar("T")
 
 _log = Logger("peer")
 
@@ -198,7 +197,7 @@ class Peer(WithoutDataCrit):  # the base only warns if a program assigns `data_c
         with suppress(KeyboardInterrupt):
             self.close()
 
-    def __enter__(self) -> "Peer":
+    def __enter__(self) -> Peer:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -338,7 +337,7 @@ class Peer(WithoutDataCrit):  # the base only warns if a program assigns `data_c
         """
         return self._read_synced(lambda: reading.records(self._live.node.view, number), timeout)
 
-    def _read_synced(self, function: Callable[[], T], timeout: float = CONNECT_SECONDS) -> T:
+    def _read_synced[T](self, function: Callable[[], T], timeout: float = CONNECT_SECONDS) -> T:
         """Wait up to `timeout` seconds for missing blocks, warn if some remain, and return `function()`."""
         if _is_polling.get():
             return self._live.read(function)

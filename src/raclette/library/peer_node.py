@@ -17,7 +17,6 @@ import time
 from collections.abc import Callable
 from contextlib import AsyncExitStack, suppress
 from pathlib import Path
-from typing import TypeVar
 
 from raclette.library.background_loop import Background, NotRunning
 from raclette.library.fates import CONTESTS_CHANGED, Fates
@@ -31,8 +30,6 @@ from raclette.node.node import NodeConfig
 from raclette.primitives.errors import ConfigError, SelfCheckFailed
 from raclette.protocols import find_protocol
 from raclette.store.contract import Store
-
-T = TypeVar("T")
 
 # Interval at which a peer that leaves checks whether its values have arrived.
 DELIVERY_POLL_SECONDS = 0.05
@@ -150,7 +147,7 @@ class PeerNode:
             while time.monotonic() < deadline and self.call(is_worth_waiting, if_stopped=lambda: False):
                 time.sleep(DELIVERY_POLL_SECONDS)
 
-    def run(self, work: Callable[[Background], T], if_stopped: Callable[[], T] | None = None) -> T:
+    def run[T](self, work: Callable[[Background], T], if_stopped: Callable[[], T] | None = None) -> T:
         """Return `work(background)`. A stopped node answers with `if_stopped`, or else is started again.
 
         Raises NotRunning, and ConfigError if the port has been taken meanwhile.
@@ -172,11 +169,11 @@ class PeerNode:
                 if background is self.background and not self._is_stopped:
                     raise
 
-    def call(self, function: Callable[[], T], if_stopped: Callable[[], T] | None = None) -> T:
+    def call[T](self, function: Callable[[], T], if_stopped: Callable[[], T] | None = None) -> T:
         """Return `function()` from the node's thread; otherwise as `run`."""
         return self.run(lambda background: background.call(function), if_stopped)
 
-    def read(self, function: Callable[[], T]) -> T:
+    def read[T](self, function: Callable[[], T]) -> T:
         """Return `function()` without starting a stopped node. Raises NotRunning."""
         return self.call(function, if_stopped=function)
 

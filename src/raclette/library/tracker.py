@@ -172,7 +172,7 @@ class Tracker:
             advice = "to keep it serving, call start_listening(wait=True)"
             print(f"{self._name} ends with its program, before any peer has joined; {advice}", file=sys.stderr)
 
-    def __enter__(self) -> "Tracker":
+    def __enter__(self) -> Tracker:
         self.start_listening()
         return self
 

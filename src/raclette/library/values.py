@@ -11,12 +11,13 @@ All peers must reach the same verdict, so a rule's running time is limited in *s
 counts a step for each executed line, and work that hides within one line is charged separately.
 """
 
+from annotationlib import Format
 from collections.abc import Callable, Coroutine, Iterator
 from dataclasses import dataclass
 from decimal import Decimal
 from fractions import Fraction
 from inspect import signature
-from typing import Any, TypeAlias
+from typing import Any
 
 import orjson
 
@@ -76,7 +77,7 @@ class History:
         return map(as_record, self._past.by(bytes.fromhex(author.removeprefix("0x"))))
 
 
-Valid: TypeAlias = Callable[[Record, History], bool]
+type Valid = Callable[[Record, History], bool]
 """A rule: may this record follow this history? It must be pure and equal at all peers: see `raclette.ledgers.data`."""
 
 
@@ -154,7 +155,7 @@ def check_rule(valid: Valid) -> None:
     """Raise ConfigError unless the rule can be called with a record and the past."""
     try:
         # `bind` tries two arguments without a call. Of a decorated rule, it is the wrapper that must take them.
-        signature(valid, follow_wrapped=False).bind(None, None)
+        signature(valid, follow_wrapped=False, annotation_format=Format.FORWARDREF).bind(None, None)
     except TypeError as error:
         accepted = "a function of two arguments, such as `def data_crit(record, past)`; `record.value` is the data"
         raise ConfigError(f"valid: {error}; accepted: {accepted}") from None

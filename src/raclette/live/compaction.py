@@ -42,7 +42,7 @@ _log = Logger("compaction")
 class Compaction:
     """The compaction task. It runs on the event loop of the `host`, which does the node's I/O; steps use a thread."""
 
-    def __init__(self, host: "LiveHost", store: RocksStore) -> None:
+    def __init__(self, host: LiveHost, store: RocksStore) -> None:
         self._host, self._store = host, store
         self._stopping = asyncio.Event()
         self._task: asyncio.Task[None] | None = None

@@ -14,7 +14,7 @@ import re
 import types
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Annotated, Any, Literal, TypeVar, get_args, get_origin
+from typing import Annotated, Any, Literal, get_args, get_origin
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, model_validator
 from pydantic_core import ErrorDetails
@@ -239,7 +239,7 @@ class NodeSection(Section):
     )
 
     @model_validator(mode="after")
-    def _check_keep_blocks(self) -> "NodeSection":
+    def _check_keep_blocks(self) -> NodeSection:
         check_keep_blocks(self.keep_blocks, self.history_depth)
         return self
 
@@ -606,10 +606,7 @@ class TrackerConfigFile(_File):
         return self.tracker.key_file or self.tracker.data_dir / "tracker.key"
 
 
-F = TypeVar("F", NodeConfigFile, TrackerConfigFile)
-
-
-def load_config(model: type[F], path: Path | None) -> F:
+def load_config[F: (NodeConfigFile, TrackerConfigFile)](model: type[F], path: Path | None) -> F:
     """Load a TOML file (None: defaults) and the environment. Raises ConfigError with one line per mistake."""
     values: dict[str, Any] = {}
     if path is not None:
@@ -644,7 +641,7 @@ def load_config(model: type[F], path: Path | None) -> F:
     return _resolve_paths(config, base)
 
 
-def _resolve_paths(config: F, base: Path) -> F:
+def _resolve_paths[F: (NodeConfigFile, TrackerConfigFile)](config: F, base: Path) -> F:
     """Resolve relative paths against the file's directory."""
     sections = {}
     for name in type(config).model_fields:

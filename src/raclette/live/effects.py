@@ -13,17 +13,14 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from queue import SimpleQueue
 from threading import Thread
-from typing import Generic, TypeAlias, TypeVar
 
 from raclette.node.host import Flush
 
-E = TypeVar("E")
-
 # An entry of the queue: an effect, a barrier, or a future from `drained`.
-_Entry: TypeAlias = "E | Flush | asyncio.Future[None]"
+type _Entry[E] = E | Flush | asyncio.Future[None]
 
 
-class EffectQueue(Generic[E]):
+class EffectQueue[E]:
     """Ordered queue of effects. Used from the event loop; `sync` runs in another thread."""
 
     def __init__(
@@ -78,7 +75,7 @@ class EffectQueue(Generic[E]):
         if not self._draining and not self._syncing:
             self._drain()
 
-    def drained(self) -> "asyncio.Future[None]":
+    def drained(self) -> asyncio.Future[None]:
         """Return a future that completes when all queued effects are done; it is cancelled if the queue fails."""
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         if self._stopped:

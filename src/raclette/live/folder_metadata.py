@@ -65,7 +65,7 @@ def _read(folder: Path) -> FolderMetadata | None:
             bytes.fromhex(fields["former_id"]),
             Stamp(bytes.fromhex(fields.get("database", "")), int(fields.get("syncs", 0))),
         )
-    except (OSError, ValueError, TypeError, KeyError):
+    except OSError, ValueError, TypeError, KeyError:
         return None
 
 

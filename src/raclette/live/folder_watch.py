@@ -53,7 +53,7 @@ def _is_gone_or_replaced(path: Path, original_stat: os.stat_result) -> bool:
     """Return whether `path` no longer leads to the file whose status was `original_stat`."""
     try:
         return not os.path.samestat(path.stat(), original_stat)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return True
     except OSError:  # a failing disk, which the database reports itself
         return False

@@ -354,7 +354,7 @@ class FrameScheduler:
         else:
             self._finish_job(job, *self._run(job))
 
-    def _on_verified(self, job: _Job, frame: bytes, parcel: Parcel, done: "asyncio.Task[tuple[bool, float]]") -> None:
+    def _on_verified(self, job: _Job, frame: bytes, parcel: Parcel, done: asyncio.Task[tuple[bool, float]]) -> None:
         """Finish a job of the signature process. `done` has whether all claims hold, and the CPU seconds."""
         job.queue.is_busy = False
         if not done.cancelled():
@@ -363,7 +363,7 @@ class FrameScheduler:
                 self._report_fault(job.backlog.peer, "bad-signature", frame)
             self._finish_job(job, [parcel if is_valid else Faulty("bad-signature", frame)], seconds)
 
-    def _on_opened(self, job: _Job, done: "asyncio.Future[tuple[list[Opened], float]]") -> None:
+    def _on_opened(self, job: _Job, done: asyncio.Future[tuple[list[Opened], float]]) -> None:
         """Finish a worker thread's job. The result of `done` is that of `_run`."""
         self._running_jobs -= 1
         job.queue.is_busy = False
@@ -407,7 +407,7 @@ class FrameScheduler:
         task.add_done_callback(partial(self._on_slow_checks_done, backlog, queue, opened, earlier_s + seconds))
 
     def _on_slow_checks_done(
-        self, backlog: _Backlog, queue: _Queue, opened: list[Opened], earlier_s: float, done: "asyncio.Task[float]"
+        self, backlog: _Backlog, queue: _Queue, opened: list[Opened], earlier_s: float, done: asyncio.Task[float]
     ) -> None:
         """Deliver frames whose slow checks have ended. The result of `done` is the checks' CPU seconds."""
         queue.is_busy = False

@@ -12,7 +12,7 @@ Worker threads may call `FrameOpener`, one at a time for each `Opening`.
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.live.logs import Logger
 from raclette.node.host import DeferringVerifier, Gate, Parcel, PreparesFrames
@@ -31,7 +31,7 @@ class Faulty(NamedTuple):
     frame: bytes = b""
 
 
-Opened: TypeAlias = Parcel | Faulty
+type Opened = Parcel | Faulty
 
 
 @dataclass(slots=True)

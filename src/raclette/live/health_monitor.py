@@ -75,7 +75,7 @@ _CLEAN_SHUTDOWN = "shutdown"
 class HealthMonitor:
     """The health state and the latest facts of one host. `view` is None if the host has no chain."""
 
-    def __init__(self, host: "LiveHost", view: NodeView | None) -> None:
+    def __init__(self, host: LiveHost, view: NodeView | None) -> None:
         self._host = host
         self._view = view
         self.conditions = Conditions(RULES)
@@ -299,7 +299,7 @@ class HealthMonitor:
         While outputs are queued, this returns an earlier count, and arranges to update it for a later call.
         """
 
-        def on_sent(future: "asyncio.Future[None]") -> None:
+        def on_sent(future: asyncio.Future[None]) -> None:
             if not future.cancelled():
                 self._votes_sent = max(self._votes_sent, cast)
 

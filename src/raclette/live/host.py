@@ -184,7 +184,7 @@ class FaucetHandler(Protocol):
         """Return the faucet's status, JSON-able."""
 
 
-async def stop_and_flush(host: "LiveHost", chain: Chain) -> None:
+async def stop_and_flush(host: LiveHost, chain: Chain) -> None:
     """Stop the host and flush the chain, so that the next start replays nothing; a failed node writes nothing."""
     await host.stop()
     if host.failure is None:
@@ -570,7 +570,7 @@ class LiveHost:
                 self.scheduler.hold(True)
                 self.effects.drained().add_done_callback(self._resume_frames)
 
-    def _resume_frames(self, _: "asyncio.Future[None]") -> None:
+    def _resume_frames(self, _: asyncio.Future[None]) -> None:
         self._frames_suspended = False
         if self._alive:
             self.scheduler.hold(False)

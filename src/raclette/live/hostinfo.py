@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from raclette.live.host import LiveHost
 
 
-def describe(host: "LiveHost", view: NodeView | None = None) -> dict[str, Any]:
+def describe(host: LiveHost, view: NodeView | None = None) -> dict[str, Any]:
     """Return the host's identity, uptime, health, load, links and services, JSON-able.
 
     `view` is read-only access to the node's chain. The *faucet* is an account that funds new users, and the *tracker*

@@ -29,7 +29,7 @@ _log = Logger("index")
 class Indexing:
     """The indexing task, on the event loop of the `host` that runs the node. It ends at once if there is no index."""
 
-    def __init__(self, host: "LiveHost") -> None:
+    def __init__(self, host: LiveHost) -> None:
         self._host = host
         self._task: asyncio.Task[None] | None = None
 

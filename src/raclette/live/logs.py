@@ -80,7 +80,7 @@ def _is_journal(stream: TextIO) -> bool:
     """Return whether systemd has connected the stream to its journal (systemd.exec, JOURNAL_STREAM)."""
     try:
         status = os.fstat(stream.fileno())
-    except (OSError, ValueError, AttributeError):
+    except OSError, ValueError, AttributeError:
         return False
     return os.environ.get("JOURNAL_STREAM") == f"{status.st_dev}:{status.st_ino}"
 
@@ -110,7 +110,7 @@ class LossyStream:
                 self._stream.flush()
                 self._lost_lines = 0
             self._stream.write(text)
-        except (OSError, ValueError):  # ValueError: it was closed
+        except OSError, ValueError:  # ValueError: it was closed
             self._lost_lines += 1
 
     def flush(self) -> None:
@@ -160,7 +160,7 @@ def _discard_unwritable_output() -> None:
     for stream in (sys.stdout, sys.stderr):
         try:
             stream.flush()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             with suppress(OSError, ValueError):
                 os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())
 

@@ -279,12 +279,12 @@ class MetricsServer:
         self.port = 0  # the bound port, once `start` has run
 
     @classmethod
-    def of(cls, registry: CollectorRegistry, host: LiveHost | None = None) -> "MetricsServer":
+    def of(cls, registry: CollectorRegistry, host: LiveHost | None = None) -> MetricsServer:
         """Return a server for this registry and the readiness of `host`."""
         return cls(lambda: generate_latest(registry), None if host is None else host.watch.readiness)
 
     @classmethod
-    def of_tracker(cls, host: TrackerHost, transport: TlsTransport) -> "MetricsServer":
+    def of_tracker(cls, host: TrackerHost, transport: TlsTransport) -> MetricsServer:
         """Return a server for a tracker, which is ready until it fails."""
         collector = TrackerCollector(host, transport)
         return cls(lambda: generate_latest(collector), lambda: (False, "failed") if host.failure else (True, LEVEL))
@@ -313,7 +313,7 @@ class MetricsServer:
                 writer.write(self._answer(head))
                 writer.close()
                 await writer.wait_closed()
-        except (OSError, TimeoutError, asyncio.IncompleteReadError, asyncio.LimitOverrunError):
+        except OSError, TimeoutError, asyncio.IncompleteReadError, asyncio.LimitOverrunError:
             return
         finally:
             self._open.pop(writer, None)

@@ -19,7 +19,7 @@ NOTICES_MAX = 32_768
 class Subscription:
     """A queue of notices, oldest first: `async for notice in subscription`. `lost` counts overflows."""
 
-    def __init__(self, hub: "NoticeHub", kinds: tuple[type, ...], limit: int) -> None:
+    def __init__(self, hub: NoticeHub, kinds: tuple[type, ...], limit: int) -> None:
         self._hub = hub
         self._kinds = kinds
         self._waiting: deque[Notice] = deque(maxlen=limit)

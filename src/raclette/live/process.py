@@ -380,7 +380,7 @@ async def prepare_process(
 
 
 async def _start(
-    process: NodeProcess, metrics: "MetricsServer | None", finder: ValidatorAddresses, indexing: Indexing
+    process: NodeProcess, metrics: MetricsServer | None, finder: ValidatorAddresses, indexing: Indexing
 ) -> None:
     """Listen and dial. Checks belong in `prepare_process`; only a port that was taken since then fails here."""
     config, node, transport = process.config, process.node, process.transport

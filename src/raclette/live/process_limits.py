@@ -8,7 +8,6 @@ A starting node or *tracker* (the directory server of peers) protects its databa
 """
 
 from threading import Event, Thread
-from typing import TypeVar
 
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
 from raclette.live.logs import Logger
@@ -17,8 +16,6 @@ from raclette.store.tables import open_files_max
 
 _log = Logger("process")
 
-# The parsed settings: a Pydantic model with one nested model for each section of the TOML file, such as `[rpc]`.
-F = TypeVar("F", NodeConfigFile, TrackerConfigFile)
 
 # File descriptors reserved for libraries, logs and listening sockets, with some to spare.
 RESERVED_FILES = 64
@@ -45,7 +42,7 @@ def check_threads(count: int = THREADS) -> None:
             thread.join()
 
 
-def fit_to_file_limit(config: F, files: int) -> F:
+def fit_to_file_limit[F: (NodeConfigFile, TrackerConfigFile)](config: F, files: int) -> F:
     """Return `config` with fewer connections and downloads if all together could need more than `files` open files.
 
     `files` is the process's limit of open files. If 800 descriptors could be needed and 400 are free, each setting is

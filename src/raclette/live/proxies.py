@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 _LOCAL_DOMAINS = ("localhost", "local", "internal")
 
 
-def http_client(url: str, **options: Any) -> "httpx.AsyncClient":
+def http_client(url: str, **options: Any) -> httpx.AsyncClient:
     """Return an httpx client for `url` with these options. Raises ConfigError if its proxy is unusable."""
     import httpx
 
@@ -51,7 +51,7 @@ def _is_own(host: str) -> bool:
         return True
     try:
         resolved = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return False  # behind a proxy, external names may not resolve
     addresses = [_parse_ip(str(sockaddr[0])) for *_, sockaddr in resolved]
     return all(address is not None and not address.is_global for address in addresses)

@@ -38,7 +38,7 @@ def read_reset(file: Path, genesis_hash: bytes) -> Border:
     try:
         is_valid, file_genesis = content["format"] == FORMAT, content["genesis"]
         reset = Border.decode(bytes.fromhex(content["reset"].removeprefix("0x")))
-    except (DecodeError, LookupError, TypeError, ValueError, AttributeError):
+    except DecodeError, LookupError, TypeError, ValueError, AttributeError:
         is_valid = False
     if not is_valid or not reset.is_reset:
         raise ConfigError(f"{file} is not a reset file; use {FOLDER}/term-N.json from `raclette validators reset`")

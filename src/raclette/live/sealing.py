@@ -6,7 +6,7 @@ To *seal* a header is to find its proof-of-work nonce. The node asks its host fo
 
 import asyncio
 from collections.abc import Callable
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from raclette.chain.header import Header
 from raclette.engine.effects import Seal
@@ -29,7 +29,7 @@ class Searcher(Protocol):
 
 
 # Makes a searcher from the callback to which it is to report each sealed header.
-SearcherFactory: TypeAlias = Callable[[Callable[[Header], None]], Searcher]
+type SearcherFactory = Callable[[Callable[[Header], None]], Searcher]
 
 
 class Sealer:

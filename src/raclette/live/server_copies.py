@@ -83,7 +83,7 @@ def read_copies(data_dir: Path) -> Copies | None:
         fields = Copies._field_defaults | orjson.loads((data_dir / FILE).read_bytes())
         # Convert each value to its default's type, such as a JSON list to a tuple. Unknown keys are ignored.
         return Copies(**{name: type(default)(fields[name]) for name, default in Copies._field_defaults.items()})
-    except (OSError, ValueError, TypeError, KeyError):
+    except OSError, ValueError, TypeError, KeyError:
         return None
 
 

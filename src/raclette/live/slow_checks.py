@@ -36,7 +36,7 @@ class SlowChecks:
         self._thread = ThreadPoolExecutor(1, "proofs")
         self._running: set[asyncio.Task[float]] = set()
 
-    def start(self, transactions: Iterable[Transaction]) -> "asyncio.Task[float] | None":
+    def start(self, transactions: Iterable[Transaction]) -> asyncio.Task[float] | None:
         """Return a task that runs the transactions' checks and returns their CPU seconds; None if none is needed."""
         remaining = iter(transactions)
         checks, is_last = self._select(remaining)

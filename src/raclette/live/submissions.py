@@ -102,12 +102,12 @@ class Submissions:
         else:
             task.add_done_callback(partial(self._submit_and_answer, decoded, answers))
 
-    def _start_slow_checks(self, decoded: Iterable[Transaction | Refused]) -> "asyncio.Task[float] | None":
+    def _start_slow_checks(self, decoded: Iterable[Transaction | Refused]) -> asyncio.Task[float] | None:
         """Start step 2; return None if there is nothing to wait for. The task's result, its CPU time, is unused."""
         return None if self._slow is None else self._slow.start(tx for tx in decoded if not isinstance(tx, Refused))
 
     def _submit_and_answer(
-        self, decoded: Sequence[Transaction | Refused], answers: Sequence["asyncio.Future[bytes | Refused]"], *_: object
+        self, decoded: Sequence[Transaction | Refused], answers: Sequence[asyncio.Future[bytes | Refused]], *_: object
     ) -> None:
         """Submit the transactions and complete their clients' futures. `_` takes the task of a done-callback."""
         results: Sequence[bytes | Exception]
@@ -200,7 +200,7 @@ async def _decode_in_slices(decoded: Iterable[Transaction | Refused]) -> AsyncIt
             await asyncio.sleep(0)
 
 
-def _resolve(answer: "asyncio.Future[bytes | Refused]", result: bytes | Exception) -> None:
+def _resolve(answer: asyncio.Future[bytes | Refused], result: bytes | Exception) -> None:
     """Complete the future unless its client has cancelled it. Only errors other than Refused become exceptions."""
     if answer.done():
         return

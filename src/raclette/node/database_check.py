@@ -84,9 +84,7 @@ def open_subject(store: Store, genesis: Genesis, first_block: Block) -> CheckedC
     return CheckedChain(node.chain, store, node.engine)
 
 
-def examine(
-    subject: CheckedChain, verifier: Verifier = _VERIFIER, plan: CheckPlan = DEFAULT_PLAN
-) -> Generator[str, None, None]:
+def examine(subject: CheckedChain, verifier: Verifier = _VERIFIER, plan: CheckPlan = DEFAULT_PLAN) -> Generator[str]:
     """Yield each problem as a line that names table and key. Reads the whole database.
 
     `plan` has the caller's hooks for progress and parallel work. Its two `inspect_` hooks are replaced.

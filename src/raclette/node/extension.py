@@ -4,23 +4,21 @@ The library passes a subclass of `Extension` to `Node`. These hooks and subclass
 are its only ways to change the node's behaviour.
 """
 
-from typing import Generic, TypeVar
-
 from raclette.chain.chain import Reorganisation
 from raclette.chain.mempool import Mempool
 from raclette.node.pool.transactions import TransactionHandler
 from raclette.node.wire import Status
 from raclette.primitives.randomness import Random
 
-# Stands for the class `Node`, which cannot be imported here because it imports this module.
-N = TypeVar("N")
-
 # The node routes a timer that is set with `node.out.set_timer(OWNER, name, delay)` to `Extension.fired`.
 OWNER = "extension"
 
 
-class Extension(Generic[N]):
-    """Hooks that a node calls; by default they do nothing. An extension uses only the node's public members."""
+class Extension[N]:
+    """Hooks that a node calls; by default they do nothing. An extension uses only the node's public members.
+
+    `N` stands for the class `Node`, which cannot be imported here because it imports this module.
+    """
 
     def make_mempool(self, node: N, random: Random) -> Mempool | None:
         """Return a custom mempool, or None for the default. The node has only its ledger and settings so far."""

@@ -42,7 +42,7 @@ class Horizon(NamedTuple):
         return heights | verdict | {"evidence_age_ms": self.evidence_age_ms}
 
     @classmethod
-    def from_json(cls, found: Mapping[str, Any]) -> "Horizon":
+    def from_json(cls, found: Mapping[str, Any]) -> Horizon:
         """Read the result of `to_json`."""
         heights = int(found["first"]), int(found["head"]), int(found["highest"])
         age_ms = found["evidence_age_ms"]

@@ -16,7 +16,7 @@ The `runtime_checkable` protocols are optional abilities of a gate or node, whic
 
 from collections.abc import Iterator, Sequence
 from enum import IntEnum
-from typing import Any, NamedTuple, Protocol, TypeAlias, runtime_checkable
+from typing import Any, NamedTuple, Protocol, runtime_checkable
 
 from raclette.chain.header import Header
 from raclette.chain.ledger import Transaction
@@ -176,7 +176,7 @@ class ClockSet(NamedTuple):
         return ahead != told and (not ahead or abs(ahead - told) >= SECOND)
 
 
-NodeEvent: TypeAlias = NodeStarted | Connected | Disconnected | Delivered | Misbehaved | Fired | NonceFound | ClockSet
+NodeEvent = NodeStarted | Connected | Disconnected | Delivered | Misbehaved | Fired | NonceFound | ClockSet
 
 
 class Transmit(NamedTuple):
@@ -227,8 +227,8 @@ class Noted(NamedTuple):
 
 
 # The effects that only report what has happened.
-Notice: TypeAlias = NewHead | NewFinal | Accepted | Noted
-HostEffect: TypeAlias = Transmit | Flush | Drop | SetTimer | CancelTimer | Seal | StopSealing | Notice
+Notice = NewHead | NewFinal | Accepted | Noted
+HostEffect = Transmit | Flush | Drop | SetTimer | CancelTimer | Seal | StopSealing | Notice
 
 
 class HostedNode(Protocol):

@@ -52,7 +52,7 @@ class NodeReads(BlockReads):
     reads the head's branch and raises Pruned for a deleted block.
     """
 
-    def __init__(self, node: "Node") -> None:
+    def __init__(self, node: Node) -> None:
         super().__init__(node.chain, node.decode)
         self._node = node
         self.node_id = node.node_id
@@ -95,7 +95,7 @@ class NodeReads(BlockReads):
         try:
             # This lists the signatures (*claims*) without verifying them, which was done on arrival.
             claims = self._node.engine.check_certificate(header, certificate)
-        except (InvalidCertificate, NotYet):  # the engine no longer knows the committee that signed it
+        except InvalidCertificate, NotYet:  # the engine no longer knows the committee that signed it
             return ()
         if self._node.terms is not None and header.nonce == BORDER:
             # A border is marked by this value in its header's nonce. Its claims end with the validators' approvals of

@@ -57,7 +57,7 @@ class TrustedBlock(NamedTuple):
         return f"{self.number}:0x{self.hash.hex()}"
 
     @classmethod
-    def parse(cls, text: str) -> "TrustedBlock":
+    def parse(cls, text: str) -> TrustedBlock:
         """Parse NUMBER:HASH. Raises ConfigError."""
         match = re.fullmatch("([0-9]{1,18}):(?:0x)?([0-9a-f]{64})", text.strip().lower())
         if match is None:

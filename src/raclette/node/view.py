@@ -200,10 +200,10 @@ class NodeView(Protocol):
     def consensus(self) -> dict[str, Any]:
         """Return the engine's `status()`, with protocol name, validators and head."""
 
-    def terms(self) -> "Terms | None":
+    def terms(self) -> Terms | None:
         """Return the validator sets from genesis to the last final block; None if the protocol has no terms."""
 
-    def proposals(self) -> "Sequence[Proposal]":
+    def proposals(self) -> Sequence[Proposal]:
         """Return the proposed changes of validators or parameters that are open for approval."""
 
     def syncing(self) -> SyncProgress | None:
@@ -212,7 +212,7 @@ class NodeView(Protocol):
     def height_evidence(self) -> HeightEvidence:
         """Return what the node knows of later blocks."""
 
-    def facts(self) -> "Facts":
+    def facts(self) -> Facts:
         """Return the node's inputs to the health checks."""
 
     def evidence(self) -> Sequence[dict[str, Any]]:

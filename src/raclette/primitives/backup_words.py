@@ -20,7 +20,7 @@ BACKUP_LENGTH = 25
 _WORD_BITS, _CHECKSUM_BITS = 11, 8
 
 
-def _english() -> "Mnemonic":
+def _english() -> Mnemonic:
     eth_account()  # imports the package without letting it raise the recursion limit
     from eth_account.hdaccount.mnemonic import Language, Mnemonic
 

@@ -1,12 +1,9 @@
 """Collection of all errors in a user's input, so that they are reported together."""
 
 from collections.abc import Callable
-from typing import ParamSpec, TypeVar
 
 from raclette.primitives.errors import ConfigError
 
-P = ParamSpec("P")
-T = TypeVar("T")
 # Errors listed in a message; the rest are counted. A generated file can repeat one a million times.
 TOLD_MAX = 20
 
@@ -21,7 +18,7 @@ class ErrorCollector:
         """Record an error message."""
         self._messages.setdefault(text)
 
-    def attempt(self, read: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T | None:
+    def attempt[**P, T](self, read: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T | None:
         """Return the result of `read`, or record its ConfigError and return None."""
         try:
             return read(*args, **kwargs)

@@ -229,7 +229,7 @@ def _from_pem(text: str, passphrase: Callable[[], str]) -> AccountKey:
     password = passphrase().encode() if "ENCRYPTED" in text else None
     try:
         key = load_pem_private_key(text.encode(), password)
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         raise Misuse("not a private key in PEM form, or the passphrase is wrong") from None
     if not isinstance(key, EllipticCurvePrivateKey) or not isinstance(key.curve, SECP256K1):
         raise Misuse("accounts cannot use this type of private key; accepted: secp256k1")
@@ -250,7 +250,7 @@ def _from_presale(wallet: Mapping[str, Any], passphrase: str) -> AccountKey:
     try:
         encrypted = bytes.fromhex(wallet["encseed"])
         owner = str(wallet["ethaddr"]).lower().removeprefix("0x")
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         raise Misuse("not a usable presale wallet: expected the fields encseed and ethaddr") from None
     for variant in passphrase_variants(passphrase):  # as typed, in each Unicode normal form, and stripped
         # This format uses the passphrase as its own salt.

@@ -79,7 +79,7 @@ class AccountKey:
         self.address = keccak256(point[1:])[12:]
 
     @classmethod
-    def from_entropy(cls, entropy: bytes) -> "AccountKey":
+    def from_entropy(cls, entropy: bytes) -> AccountKey:
         """Derive a new key from at least 32 random bytes. Raises Misuse if there are fewer."""
         if len(entropy) < SECRET_BYTES:
             raise Misuse(f"a new key needs {SECRET_BYTES} bytes of entropy, not {len(entropy)}")

@@ -214,7 +214,7 @@ def _hex_field(section: Any, name: str) -> bytes:
     text = _field(section, name)
     try:
         return parse_hex(text)
-    except (AttributeError, TypeError, ValueError):
+    except AttributeError, TypeError, ValueError:
         raise Misuse(f"not a usable keystore: {name} is missing or is not hexadecimal text") from None
 
 

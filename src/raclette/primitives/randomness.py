@@ -7,9 +7,6 @@ ones before it. Integer arithmetic only: the same bits on every processor.
 """
 
 from collections.abc import MutableSequence, Sequence
-from typing import TypeVar
-
-T = TypeVar("T")
 
 _MASK = (1 << 64) - 1
 # The increment of splitmix64: 2**64 divided by the golden ratio.
@@ -62,17 +59,17 @@ class Random:
         """Return True with probability numerator / denominator."""
         return self.below(denominator) < numerator
 
-    def choice(self, items: Sequence[T]) -> T:
+    def choice[T](self, items: Sequence[T]) -> T:
         """Return one item, chosen uniformly."""
         return items[self.below(len(items))]
 
-    def shuffle(self, items: MutableSequence[T]) -> None:
+    def shuffle[T](self, items: MutableSequence[T]) -> None:
         """Shuffle in place (Fisher-Yates)."""
         for i in range(len(items) - 1, 0, -1):
             j = self.below(i + 1)
             items[i], items[j] = items[j], items[i]
 
-    def sample(self, items: Sequence[T], count: int) -> list[T]:
+    def sample[T](self, items: Sequence[T], count: int) -> list[T]:
         """Return `count` distinct items (all, shuffled, if there are fewer)."""
         pool = list(items)
         self.shuffle(pool)

@@ -9,15 +9,14 @@ that follows.
 """
 
 from collections.abc import Sequence
-from typing import TypeAlias
 
 from raclette.primitives.errors import DecodeError
 
 # Deepest nesting we ever produce is an access list inside a transaction inside a block (4); twice that is ample.
 RLP_DEPTH_MAX = 8
 
-Item: TypeAlias = bytes | list["Item"]
-Encodable: TypeAlias = bytes | Sequence["Encodable"]
+Item = bytes | list["Item"]
+Encodable = bytes | Sequence["Encodable"]
 
 
 def encode_length(length: int, offset: int) -> bytes:

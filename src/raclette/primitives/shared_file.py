@@ -85,7 +85,7 @@ class SharedFile(NamedTuple):
         )
 
     @classmethod
-    def decode(cls, data: bytes) -> "SharedFile":
+    def decode(cls, data: bytes) -> SharedFile:
         """Parse an untrusted record. Only types and sizes are checked, so `link` and `name` may be any text.
 
         Raises DecodeError: "no-shared-file" (other data), "shared-file-format" (newer), "bad-shared-file" (bad value).
@@ -112,7 +112,7 @@ class SharedFile(NamedTuple):
         _check(_are_keys(keys), "keys", f"at most {KEYS_MAX} hexadecimal strings that begin with 0x")
         return cls(str(digest), size, link, name, tuple(bytes.fromhex(key[2:]) for key in keys), key_hash)
 
-    def with_key(self, file_key: bytes, *, author: AccountKey, readers: Iterable[bytes], chain_id: int) -> "SharedFile":
+    def with_key(self, file_key: bytes, *, author: AccountKey, readers: Iterable[bytes], chain_id: int) -> SharedFile:
         """Return a copy with the file key sealed for the author and `readers` (33-byte public keys).
 
         The sealed keys are sorted, so their order does not reveal whose they are. Raises DecodeError for an invalid

@@ -153,7 +153,7 @@ class IdealSignatures:
     def __init__(self, world_secret: bytes) -> None:
         self._secret = world_secret[:64]  # one secret per simulation; BLAKE2b's key has at most 64 bytes
 
-    def signer(self, public_key: bytes) -> "IdealSigner":
+    def signer(self, public_key: bytes) -> IdealSigner:
         """Return the signer of one node."""
         return IdealSigner(self, public_key)
 

@@ -16,14 +16,12 @@ import re
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from raclette.primitives.delimited import QUOTED_CELL, split_records, take_delimiter
 from raclette.primitives.errors import ConfigError, DecodeError
 from raclette.primitives.spelling import bare, quoted
 from raclette.primitives.text import TextError
-
-T = TypeVar("T")
 
 # The number of example items, ambiguous columns or repeated lines that a message shows.
 _SHOWN_MAX = 3
@@ -87,7 +85,7 @@ class Row(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Reading(Generic[T]):
+class Reading[T]:
     """The distinct items of a file, the line of each (0: unknown), and the summary that commands print."""
 
     items: list[T]
@@ -277,7 +275,7 @@ def at_line(line: int) -> Iterator[None]:
         raise TextError(str(error), line) from None
 
 
-def collect(
+def collect[T](
     noun: str,
     entries: Iterable[tuple[int, Hashable, T]],
     remarks: Callable[[], Iterable[str]],

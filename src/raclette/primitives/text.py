@@ -93,7 +93,7 @@ class TextError(ConfigError):
         super().__init__(": ".join([*where, f"line {line}", said] if line else [*where, said]))
         self.said, self.line, self.file = said, line, file
 
-    def within(self, file: str) -> "TextError":
+    def within(self, file: str) -> TextError:
         """Return the same error with a file name."""
         return TextError(self.said, self.line, file)
 
@@ -206,8 +206,8 @@ def repeated_key(pairs: Sequence[tuple[str, Any]]) -> str:
 def _json_error(text: str, error: json.JSONDecodeError) -> TextError:
     """Convert a `json` error, naming the likely cause where its message would mislead."""
     position = error.pos
-    if error.msg.startswith("Illegal trailing comma"):  # since 3.13, Python stops at the comma and not at the bracket
-        # Move on to the bracket, so that all versions give the same message and line.
+    if error.msg.startswith("Illegal trailing comma"):
+        # Python stops at the comma; the message names the bracket.
         position = len(text) - len(text[position + 1 :].lstrip())
     before, culprit = text[:position].rstrip(), text[position : position + 1]
     message = _describe_non_ascii(culprit) or f"not JSON: {_JSON_CAUSES.get(culprit, error.msg)}"

@@ -1,9 +1,9 @@
 """Units of time, size and money. Their base units are integer nanoseconds, bytes and wei."""
 
-from typing import Annotated, TypeAlias
+from typing import Annotated
 
 # The type of a setting that users must write with its unit.
-Nanoseconds: TypeAlias = Annotated[int, "ns"]
+Nanoseconds = Annotated[int, "ns"]
 
 NANOSECOND = 1
 MICROSECOND = 1_000

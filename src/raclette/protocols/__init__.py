@@ -150,7 +150,7 @@ class Protocol:
         """
         return type(self.module.make_engine).__module__ == f"{__name__}.mining.engine"
 
-    def mining_rule(self, parameters: Mapping[str, Any]) -> "Rule | None":
+    def mining_rule(self, parameters: Mapping[str, Any]) -> Rule | None:
         """Return the mining rule with these parameters; None for another kind of protocol. Raises ConfigError."""
         return self.module.make_engine.rule(parameters) if self.has_mining_rule else None
 

@@ -13,7 +13,6 @@ These are functions, not methods of a core, so that they cannot clash with names
 """
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -22,8 +21,6 @@ from raclette.primitives.errors import InvalidCertificate, PeerFault
 from raclette.primitives.units import SECOND
 from raclette.protocols.certified import Decided
 from raclette.protocols.core import CommitteeCore, FinalisingCore
-
-ProofT = TypeVar("ProofT")
 
 
 def build_block(core: CommitteeCore, parent: Header, extra_data: bytes) -> Block:
@@ -61,7 +58,7 @@ def import_announced(core: FinalisingCore, peer: bytes, message: Decided) -> boo
     return import_block(core.chain, message.block)
 
 
-def import_synced(
+def import_synced[ProofT](
     core: FinalisingCore,
     block: Block,
     certificate: bytes,

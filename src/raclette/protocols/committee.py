@@ -19,7 +19,7 @@ from collections.abc import Callable, Collection, Container, Iterable, Iterator,
 from fractions import Fraction
 from functools import lru_cache
 from operator import itemgetter
-from typing import Annotated, Any, TypeAlias
+from typing import Annotated, Any
 
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, field_validator
 
@@ -48,7 +48,7 @@ SEATS_MAX = 1_024
 BFT_MIN = 4
 
 # (replica number, signature), numbers ascending and distinct.
-Votes: TypeAlias = tuple[tuple[int, bytes], ...]
+Votes = tuple[tuple[int, bytes], ...]
 _NUMBER, _SIGNATURE = itemgetter(0), itemgetter(1)
 # Length of the sender's own part of an encoded vote. Votes for the same statement differ only in these last bytes:
 # replica number (one byte below 128), length prefix (two), signature.
@@ -214,7 +214,7 @@ def _distinct_node_ids(texts: list[str]) -> list[str]:
 
 
 # The pydantic type of the genesis parameter that lists a committee.
-ValidatorList: TypeAlias = Annotated[
+ValidatorList = Annotated[
     list[str],
     BeforeValidator(_as_list),
     AfterValidator(_distinct_node_ids),
@@ -226,7 +226,7 @@ ValidatorList: TypeAlias = Annotated[
 ]
 
 # The parameter that gives the replicas of a committee their seats. VALIDATORS_MAX also serves as the largest weight.
-WeightList: TypeAlias = Annotated[
+WeightList = Annotated[
     list[Annotated[int, Field(ge=1, le=VALIDATORS_MAX)]],
     BeforeValidator(_as_list),
     Field(

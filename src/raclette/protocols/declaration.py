@@ -17,7 +17,7 @@ In callbacks, `parameters` are the protocol's settings in genesis. `consensus_st
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member
@@ -28,9 +28,9 @@ if TYPE_CHECKING:  # a validator with a fixed committee does not load it
     from raclette.protocols.committee_reports import Draw, History, Rotation
 
 # Protocol parameters, or an engine's status, by name.
-Values: TypeAlias = Mapping[str, Any]
+Values = Mapping[str, Any]
 # The type of `FaultTolerance.check`, whose arguments are described there.
-Check: TypeAlias = Callable[[Collection[int], int, Sequence[int], Values], str]
+Check = Callable[[Collection[int], int, Sequence[int], Values], str]
 
 
 class FaultTolerance(NamedTuple):
@@ -151,8 +151,8 @@ class Declaration:
     election: Callable[[int, Header, bytes], dict[bytes, list[bytes]]] | None = None
     election_weights: Callable[[Values, Sequence[Member]], Mapping[bytes, int]] = lambda state, members: {}
     election_rules: Callable[[Values], ElectionRules | None] = lambda state: None
-    draw: "Callable[[History, Header | None], Draw | None] | None" = None
-    rotation: "Callable[[History], Rotation] | None" = None
+    draw: Callable[[History, Header | None], Draw | None] | None = None
+    rotation: Callable[[History], Rotation] | None = None
     day: Callable[[Header], int] = lambda header: 0
     votes_needed: Callable[[Values, Header], int] = lambda state, header: state.get("quorum", 0)
 

@@ -4,10 +4,10 @@ Handlers are methods or objects, never closures: in a copied engine, a closure w
 """
 
 from collections.abc import Callable
-from typing import Any, TypeAlias
+from typing import Any
 
 # Called with the delivering peer and the message.
-Handler: TypeAlias = Callable[[bytes, Any], None]
+type Handler = Callable[[bytes, Any], None]
 
 
 class IgnorePeer:

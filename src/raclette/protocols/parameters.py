@@ -12,7 +12,7 @@ A *seat* is a unit of voting weight in a committee. REP-9 is a rule of spec/repe
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
 from types import MappingProxyType
-from typing import Any, ClassVar, TypeVar, get_args
+from typing import Any, ClassVar, get_args
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from pydantic_core import ErrorDetails
@@ -125,10 +125,7 @@ class ProtocolParameters(BaseModel):
         yield from ()
 
 
-Model = TypeVar("Model", bound=ProtocolParameters)
-
-
-def parse_parameters(model: type[Model], values: Mapping[str, Any]) -> Model:
+def parse_parameters[Model: ProtocolParameters](model: type[Model], values: Mapping[str, Any]) -> Model:
     """Validate `values` as a `model`. Raises ConfigError with each bad key's path and the accepted values."""
     try:
         return model.model_validate(dict(values))

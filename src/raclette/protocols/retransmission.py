@@ -11,7 +11,6 @@ Nothing is acknowledged. Statuses never stop, so it is safe to lose or ignore on
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
-from typing import Generic, TypeVar
 
 from raclette.chain.header import Header
 from raclette.engine.effects import Send
@@ -21,8 +20,6 @@ from raclette.primitives.signing import Claim
 from raclette.protocols.certified import Decided
 from raclette.protocols.core import CommitteeCore
 
-StatusT = TypeVar("StatusT")
-DecidedT = TypeVar("DecidedT", bound=Decided)
 # Most ticks between the statuses of a stalled replica.
 STALLED_TICKS_MAX = 8
 
@@ -58,7 +55,7 @@ class StatusBackoff:
         return True
 
 
-class StatusResponder(ABC, Generic[StatusT]):
+class StatusResponder[StatusT](ABC):
     """Responder to status messages, limited to one answer per replica in half a `period` (ns).
 
     `period` is the length of a tick. A status is small and its answer may hold blocks, hence the limit. With half a
@@ -92,7 +89,7 @@ class StatusResponder(ABC, Generic[StatusT]):
         for message in self.answers_to(sender, status, core.me):
             core.emit(Send(peer, message))
 
-    def decided(
+    def decided[DecidedT: Decided](
         self,
         make: type[DecidedT],
         finality_claims: Callable[[Header, bytes], tuple[Claim, ...]],

@@ -1,14 +1,13 @@
 """Wire framing shared by the protocols: one byte for the message kind, then fixed-shape RLP of bounded size."""
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypeAlias
 
 from raclette.engine.message import Message
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.rlp import Encodable, Item, bytes_to_int, decode_list, encode
 
 # Kind byte -> (maximum payload size, decoder of the fields).
-Kinds: TypeAlias = Mapping[int, tuple[int, Callable[[list[Item]], Message]]]
+type Kinds = Mapping[int, tuple[int, Callable[[list[Item]], Message]]]
 
 
 def frame(kind: int, items: Sequence[Encodable]) -> bytes:

@@ -54,7 +54,7 @@ class Backend(Protocol):
     async def request_block(self, *, client: str) -> Header:
         """Start mining a block; return its parent. Raises Refused, also for an unauthorised `client`."""
 
-    async def submit_approvals(self, approvals: "Approvals") -> None:
+    async def submit_approvals(self, approvals: Approvals) -> None:
         """Give the node signed approvals of the next term; return once they are durable. Raises Refused.
 
         A term is the period of one validator set, so these approvals authorise a change of validators.

@@ -75,7 +75,7 @@ def describe_node(node_id: bytes, names: Mapping[str, str]) -> dict[str, Any]:
     return {"id": "0x" + node_id.hex(), "name": names.get(node_id.hex(), "")}
 
 
-def proposer_of(view: NodeView, protocol: "Declaration", header: Header, known_ids: Sequence[bytes]) -> bytes:
+def proposer_of(view: NodeView, protocol: Declaration, header: Header, known_ids: Sequence[bytes]) -> bytes:
     """Return the id of the node that a header names as its maker; empty if it is unknown.
 
     A header may hold only a prefix of the id. That is completed from the `known_nodes`, or from the height's voters.
@@ -93,7 +93,7 @@ def known_nodes(consensus: Mapping[str, Any], names: Mapping[str, str]) -> list[
     return [bytes.fromhex(node.removeprefix("0x")) for node in (*consensus.get("validators", ()), *names)]
 
 
-def _tally_of(view: NodeView, protocol: "Declaration", header: Header, side_blocks: Iterable[Header]) -> _Tally:
+def _tally_of(view: NodeView, protocol: Declaration, header: Header, side_blocks: Iterable[Header]) -> _Tally:
     """Return the candidates and votes at a canonical block's height, from its certificate and those of its rivals.
 
     A rival is a side block at the same height. It has a certificate only if it was elected.
@@ -117,7 +117,7 @@ def _tally_of(view: NodeView, protocol: "Declaration", header: Header, side_bloc
 
 
 def election_of(
-    view: NodeView, protocol: "Declaration", header: Header, side_blocks: Iterable[Header]
+    view: NodeView, protocol: Declaration, header: Header, side_blocks: Iterable[Header]
 ) -> Election | None:
     """Return the election at a canonical block's height, given the node's side blocks; None if there was none."""
     if protocol.election is None or not header.number:

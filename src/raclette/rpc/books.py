@@ -11,7 +11,7 @@ A *recovery* moves a member's account to a new address after a lost key. Both ad
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Iterable
-from typing import Any, TypeVar
+from typing import Any
 
 from raclette.chain.ledger import StateReader
 from raclette.ledgers.bank import directory
@@ -27,7 +27,6 @@ from raclette.store.times import format_time
 PAGE = 1_000
 # Items processed between two yields to the event loop.
 _ITEMS_PER_YIELD = 100
-T = TypeVar("T")
 
 
 class Books:
@@ -81,7 +80,9 @@ class Books:
         return journal
 
 
-async def _with_state(context: Context, journal: Journal, items: Iterable[T]) -> AsyncIterator[tuple[T, StateReader]]:
+async def _with_state[T](
+    context: Context, journal: Journal, items: Iterable[T]
+) -> AsyncIterator[tuple[T, StateReader]]:
     """Yield each item with the state after the journal's last block, regularly yielding to the event loop."""
     state = None
     for index, item in enumerate(items):

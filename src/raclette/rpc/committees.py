@@ -29,7 +29,7 @@ class Committees:
     Each call reads the state of at most one block.
     """
 
-    def __init__(self, view: NodeView, declared: "Declaration", names: Mapping[str, str]) -> None:
+    def __init__(self, view: NodeView, declared: Declaration, names: Mapping[str, str]) -> None:
         self._view = view
         self._protocol = declared
         self._names = names

@@ -17,7 +17,7 @@ import logging
 from contextlib import suppress
 from dataclasses import dataclass
 from inspect import isawaitable
-from typing import Any, TypeAlias
+from typing import Any
 
 import orjson
 
@@ -53,8 +53,8 @@ ID_LENGTH_MAX = 256
 EXACT_IDS_BYTES_MAX = 64 * KIBIBYTE
 
 # A response as byte strings to concatenate, so that responses can share large JSON, such as a block's. () is none.
-Pieces: TypeAlias = tuple[bytes, ...]
-Id: TypeAlias = str | int | float | orjson.Fragment | None  # a `Fragment` is a number's literal JSON text
+type Pieces = tuple[bytes, ...]
+type Id = str | int | float | orjson.Fragment | None  # a `Fragment` is a number's literal JSON text
 _PREFIX = b'{"jsonrpc":"2.0","id":'
 # First bytes of byte-order marks, which no JSON begins with. `decode` handles such a body, since orjson cannot.
 _BOM_STARTS = (b"\xef", b"\xfe", b"\xff")
@@ -194,7 +194,7 @@ class Dispatcher:
             raise RpcError(INVALID_REQUEST, f"request has more than {self._limits.values_max} values")
         try:
             parsed = orjson.loads(decode(bytes(body)) if body[:1] in _BOM_STARTS else body)
-        except (orjson.JSONDecodeError, TextError):
+        except orjson.JSONDecodeError, TextError:
             raise RpcError(PARSE_ERROR, "parse error") from None
         if isinstance(parsed, list):
             if not parsed:
@@ -203,7 +203,7 @@ class Dispatcher:
                 raise RpcError(INVALID_REQUEST, "batch too large")
         return _with_exact_ids(parsed, body)
 
-    async def _answer_all(self, draft: "_Draft", context: Context, reservation: Reservation | None) -> None:
+    async def _answer_all(self, draft: _Draft, context: Context, reservation: Reservation | None) -> None:
         """Answer the draft's calls in order. Raises TooManyUnread if `reservation` has no room for the responses."""
         items = draft.items
         while draft.answered < len(items):

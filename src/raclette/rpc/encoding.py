@@ -7,14 +7,13 @@ import asyncio
 import sys
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable, Iterator
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import orjson
 
 from raclette.primitives.units import KIBIBYTE
 from raclette.rpc.errors import RESPONSE_TOO_LARGE, RpcError
 
-V = TypeVar("V")
 # Bytes of an answer that are handed to the system at once.
 PART_BYTES = 128 * KIBIBYTE
 # Bytes of JSON that are encoded between two yields to the event loop: about 0.2 ms of work.
@@ -68,7 +67,7 @@ async def encode_each(items: Iterable[Any], bytes_max: int = sys.maxsize) -> lis
     return encoded
 
 
-class ResultCache(Generic[V]):
+class ResultCache[V]:
     """An LRU cache of immutable values. Concurrent requests for one key compute it once."""
 
     def __init__(self, capacity: int, size_of: Callable[[V], int] = lambda value: 1) -> None:

@@ -5,9 +5,9 @@ hash from the fields and needs every byte. No single answer suits both.
 """
 
 import re
-from typing import Literal, TypeAlias
+from typing import Literal
 
-ExtraData: TypeAlias = Literal["auto", "whole", "cut"]
+type ExtraData = Literal["auto", "whole", "cut"]
 
 # `User-Agent` of web3.py, of the frameworks on it, and of its transports, which show if a program sets its own headers.
 _WEB3_PY = re.compile(rb"web3\.py|\b(ape|brownie|python-requests|aiohttp|websockets)/", re.IGNORECASE)

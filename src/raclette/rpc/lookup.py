@@ -22,7 +22,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from itertools import chain
-from typing import TYPE_CHECKING, Any, Protocol, TypeGuard, TypeVar, runtime_checkable
+from typing import TYPE_CHECKING, Any, Protocol, TypeGuard, runtime_checkable
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -65,8 +65,6 @@ DECODE_IN_PLACE_MAX = 4
 # keeps as many in memory, so that takes 0.1 ms.
 MOVABLE_MAX = 128
 
-T = TypeVar("T")
-
 
 class _Worker:
     """A worker thread with a fair queue of callers."""
@@ -75,7 +73,7 @@ class _Worker:
         self._thread = ThreadPoolExecutor(1, name)
         self._admission = Admission(RpcLimits(in_flight_max=1))  # the server's queue class, used as a fair lock
 
-    async def run(self, caller: str, work: Callable[[], T]) -> T:
+    async def run[T](self, caller: str, work: Callable[[], T]) -> T:
         """Run `work` in the thread, when it is this caller's turn. Raises QueueFull."""
         # The server limits its concurrent requests. One that only waits for this thread must not keep others out.
         release_request_slot()
@@ -90,7 +88,7 @@ class _Worker:
 class _InlineWorker:
     """A `_Worker` for a single in-process caller: work runs in the calling thread."""
 
-    async def run(self, _: str, work: Callable[[], T]) -> T:
+    async def run[T](self, _: str, work: Callable[[], T]) -> T:
         return work()
 
     def close(self) -> None:
@@ -132,19 +130,19 @@ class Lookup:
         self._traces.close()
         self._throttled.close()
 
-    async def run_in_helper(self, work: Callable[[], T]) -> T:
+    async def run_in_helper[T](self, work: Callable[[], T]) -> T:
         """Run `work` in the helper thread. It must read only immutable data."""
         return work() if self._helper is None else await asyncio.get_running_loop().run_in_executor(self._helper, work)
 
-    async def run_contract_work(self, caller: str, work: Callable[[], T]) -> T:
+    async def run_contract_work[T](self, caller: str, work: Callable[[], T]) -> T:
         """Run `work` in the contract thread, with callers taking turns. It may read a `StateSnapshot`."""
         return await self._contracts.run(caller, work)
 
-    async def trace(self, caller: str, work: Callable[[], T]) -> T:
+    async def trace[T](self, caller: str, work: Callable[[], T]) -> T:
         """Run `work` in the trace thread. It must release the GIL regularly (`traces.budget`)."""
         return await self._traces.run(caller, work)
 
-    async def run_throttled(self, caller: str, work: Callable[[], T]) -> T:
+    async def run_throttled[T](self, caller: str, work: Callable[[], T]) -> T:
         """Run `work`, which holds the GIL, in a thread. It may read a `StateSnapshot`.
 
         The thread then sleeps for a multiple of the CPU time used, which leaves most of the time to the event loop.
@@ -390,7 +388,7 @@ class ContractLedger(Protocol):
         state: StateWriter,
         *,
         strict: bool,
-        watcher: "ExecutionObserver | None" = None,
+        watcher: ExecutionObserver | None = None,
     ) -> Result:
         """Execute as `call` does, and write the changes. Only `strict` charges and checks the nonce. Raises Refused."""
         ...
@@ -402,7 +400,7 @@ class ContractLedger(Protocol):
         state: StateWriter,
         *,
         strict: bool,
-        watcher: "ExecutionObserver | None" = None,
+        watcher: ExecutionObserver | None = None,
     ) -> Result:
         """Execute a message of any sender, and write its changes. `strict` checks fee and nonce. Raises Refused.
 

@@ -125,7 +125,7 @@ class ReadOnlyCall:
 
         try:
             number = await self.lookup.trace(self.caller, last_opcode)
-        except (RpcError, Refused):  # the rerun only improves the message
+        except RpcError, Refused:  # the rerun only improves the message
             return failure_of(result)
         return server_error(_unknown_opcode(number, self.ledger.fork_of(self.context, self.state)))
 
@@ -259,7 +259,7 @@ class _LastOpcode(Bounded):
 
     number = 0
 
-    def leave(self, frame: "Frame", ending: "CallResult") -> None:
+    def leave(self, frame: Frame, ending: CallResult) -> None:
         """Record a call frame's last opcode when it ends. The outermost frame ends last, so its opcode remains."""
         self.number = frame.code.padded[frame.pc - 1]  # `pc` has already moved past the opcode
 

@@ -6,7 +6,7 @@ the read-only interface of a node; those that can make snapshots implement `Snap
 
 import asyncio
 from collections.abc import Callable
-from typing import Any, Generic, NamedTuple, Protocol, TypeGuard, TypeVar, runtime_checkable
+from typing import Any, NamedTuple, Protocol, TypeGuard, runtime_checkable
 
 from raclette.chain.ledger import Executed, StateReader, Transaction
 from raclette.chain.state_snapshots import FrozenState, PastState
@@ -14,8 +14,6 @@ from raclette.chain.state_snapshots import FrozenState, PastState
 # Cached snapshots, and their lifetime in seconds: each pins the database contents of its time.
 SNAPSHOTS_MAX = 4
 SNAPSHOT_S = 10.0
-
-T = TypeVar("T")
 
 
 @runtime_checkable
@@ -64,7 +62,7 @@ class StateSnapshot(NamedTuple):
     block_hash: Callable[[int], bytes]
 
 
-class SnapshotCache(Generic[T]):
+class SnapshotCache[T]:
     """A small cache by block hash whose entries expire, since they pin database snapshots."""
 
     def __init__(self) -> None:

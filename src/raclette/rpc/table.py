@@ -100,7 +100,7 @@ class Method:
             for i, parameter in enumerate(self.parameters)
         ]
 
-    async def begin(self, context: "Context", arguments: list[Any]) -> Any:
+    async def begin(self, context: Context, arguments: list[Any]) -> Any:
         """Call the handler and return its result, which the caller must await if it is awaitable. Raises RpcError.
 
         The tag "pending" means the next block, which does not exist yet. So a block is first built from the mempool,
@@ -144,7 +144,7 @@ class Context:
     backend: Backend  # the node or development chain that is served
     limits: RpcLimits
     lookup: Lookup  # caches of blocks and states, and worker threads
-    filters: "Filters"  # those installed by `eth_newFilter` and similar methods
+    filters: Filters  # those installed by `eth_newFilter` and similar methods
     subscriber: Subscriber | None = None
     # The caller's IP network, by which quotas are counted (`http.clients`); empty if unknown.
     client: str = ""

@@ -17,7 +17,7 @@ class Waits(NamedTuple):
     censored: Sequence[int] = ()
 
     @classmethod
-    def of(cls, spans: Iterable[tuple[int, int]], end: int) -> "Waits":
+    def of(cls, spans: Iterable[tuple[int, int]], end: int) -> Waits:
         """Collect (start, finish) pairs. A negative start never began; a negative finish is censored at `end`."""
         begun = [(start, finish) for start, finish in spans if start >= 0]
         ended = sorted(finish - start for start, finish in begun if finish >= 0)

@@ -54,16 +54,16 @@ class Offer:
     def __getitem__(self, table: Table) -> Rows:
         return self.tables.get(table, {})
 
-    def put(self, table: Table, key: bytes, value: bytes) -> "Offer":
+    def put(self, table: Table, key: bytes, value: bytes) -> Offer:
         """Return the offer with a row replaced, or added at the end of its table."""
         return replace(self, tables={**self.tables, table: {**self[table], key: value}})
 
-    def without(self, table: Table, *keys: bytes) -> "Offer":
+    def without(self, table: Table, *keys: bytes) -> Offer:
         """Return the offer without these rows."""
         rows = {key: value for key, value in self[table].items() if key not in keys}
         return replace(self, tables={**self.tables, table: rows})
 
-    def with_border(self, border: Border) -> "Offer":
+    def with_border(self, border: Border) -> Offer:
         """Return the offer with a border replaced or added."""
         return self.put(Table.CONSENSUS, border.record.number.to_bytes(4), border.encode())
 

@@ -7,11 +7,10 @@ expected number of hashes per block. *Kernels* are the simulator's event loops; 
 from collections.abc import Sequence
 from fractions import Fraction
 from math import lcm
-from typing import TypeAlias
 
 from raclette.sim.relay_network import NEVER
 
-Rate: TypeAlias = int | Fraction
+type Rate = int | Fraction
 """Hashes a second."""
 
 # Rates are whole numbers if that changes none of them by more than one part in this many.

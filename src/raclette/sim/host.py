@@ -23,7 +23,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from raclette.chain.ledger import Transaction
 from raclette.engine.effects import CancelTimer, Seal, SetTimer, StopSealing
@@ -66,7 +66,7 @@ _SYNCED, _TIMER = Kind.SYNCED, Kind.TIMER
 
 # An event that is built only when it is handled, since its first field is that time: (event class, the other fields).
 # A local client's submission is (None, (transaction,)).
-QueuedEvent: TypeAlias = tuple[Any, tuple[Any, ...]]
+type QueuedEvent = tuple[Any, tuple[Any, ...]]
 
 
 @lru_cache(maxsize=1024)
@@ -125,7 +125,7 @@ class Host:
         "syncs",
     )
 
-    def __init__(self, world: "World", index: int, node: HostedNode, store: MemoryStore) -> None:
+    def __init__(self, world: World, index: int, node: HostedNode, store: MemoryStore) -> None:
         self._world = world
         self.index = index
         self.node = node

@@ -58,7 +58,7 @@ def makes_blocks_only_on_demand(config: SimConfig) -> bool:
         return any(_new_heights(run, end + _WATCHED))
 
 
-def _idle_run(config: SimConfig) -> "Simulation":
+def _idle_run(config: SimConfig) -> Simulation:
     """Return a run whose clients send one payment at its start, and have signed a second one."""
     from raclette.sim.simulate import Simulation  # which imports the judge
 
@@ -74,7 +74,7 @@ def _idle_run(config: SimConfig) -> "Simulation":
     return Simulation(idle)
 
 
-def _new_heights(run: "Simulation", end: int) -> Iterator[tuple[int, int]]:
+def _new_heights(run: Simulation, end: int) -> Iterator[tuple[int, int]]:
     """Run until the time `end`, and yield (time, height) whenever the first node's chain has grown."""
     from raclette.sim.simulate import view_of
 

@@ -12,7 +12,7 @@ from enum import IntEnum
 from hashlib import blake2b
 from heapq import heappop, heappush
 from sys import byteorder
-from typing import Any, TypeAlias
+from typing import Any
 
 # Nodes are numbered in 24 bits inside `where`: 16 million is far above the largest world (100,000).
 _NODE_BITS = 24
@@ -38,8 +38,8 @@ class Kind(IntEnum):
 
 
 # Names one scheduled event, so that it can be cancelled: where, counter.
-Ticket: TypeAlias = tuple[int, int]
-Action: TypeAlias = Callable[[Any], None]
+type Ticket = tuple[int, int]
+type Action = Callable[[Any], None]
 
 
 def place(kind: Kind, receiver: int, sender: int = 0) -> int:

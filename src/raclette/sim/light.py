@@ -9,7 +9,6 @@ miner searches a nonce. A block's *slot* is its index in the register; genesis h
 """
 
 from copy import copy
-from typing import TypeVar
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -19,7 +18,6 @@ from raclette.sim.relay_network import SLOT_MASK
 from raclette.sim.stateless import Stateless
 
 GAS_LIMIT = 30_000_000
-T = TypeVar("T")
 
 
 class BlockRegistry:
@@ -81,7 +79,7 @@ class LightChain(Stateless):
         # This node has all slots below this one.
         self._complete_below = 0
 
-    def twin(self) -> "LightChain":
+    def twin(self) -> LightChain:
         """Return a scratch copy of this chain, to which blocks can be added without affecting the node.
 
         All copies use the one spare column of `holders`, so each invalidates the previous one.
@@ -137,7 +135,7 @@ class LightChain(Stateless):
             self.contents += int.from_bytes(header.hash, "big")
 
 
-def _construct_fast(cls: type[T], fields: dict[str, object]) -> T:
+def _construct_fast[T](cls: type[T], fields: dict[str, object]) -> T:
     """Return `cls(**fields)` three times faster, bypassing a frozen dataclass's per-field calls."""
     instance = object.__new__(cls)
     object.__setattr__(instance, "__dict__", fields)

@@ -14,7 +14,7 @@ A hunt chooses the nodes that must finish by itself (`sim.core`), and the judge 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from enum import StrEnum
 from functools import cached_property
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import PROTOCOLS, find_protocol
@@ -35,7 +35,7 @@ _HALTED_GAPS = 20
 _EXCUSES = {Down: "down", Paused: "paused", Deaf: "cut off"}
 
 # The host's own test of the work, such as the clients' transactions: what these nodes lack, or "" if nothing.
-Unfinished: TypeAlias = Callable[[Sequence[int]], str]
+type Unfinished = Callable[[Sequence[int]], str]
 
 
 class Cause(StrEnum):

@@ -61,7 +61,7 @@ class Witness(ABC):
     """A log sink that also receives the object that each entry is about."""
 
     # If set, the hosts of engines pass each event through it.
-    inspector: "Inspector | None" = None
+    inspector: Inspector | None = None
 
     def __call__(self, entry: Entry) -> None:
         """Record an entry without an object."""
@@ -87,7 +87,7 @@ def _show(key: str, value: Any, name_of: Callable[[int], str]) -> str:
     return str(value)
 
 
-def inspector_of(sink: Callable[[Entry], None] | None) -> "Inspector | None":
+def inspector_of(sink: Callable[[Entry], None] | None) -> Inspector | None:
     """Return the recorder of steps that belongs to a sink, if any."""
     return sink.inspector if isinstance(sink, Witness) else None
 
@@ -98,7 +98,7 @@ def watched(signer: Signer, sink: Callable[[Entry], None] | None) -> Signer:
     return signer if inspector is None else inspector.watch(signer)
 
 
-def _inspect_engines(inspector: "Inspector", world: World, host: Host) -> None:
+def _inspect_engines(inspector: Inspector, world: World, host: Host) -> None:
     """Pass all events of a starting node's engines through the inspector."""
 
     def attach(bare: BareEngine) -> None:

@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from fractions import Fraction
 from functools import lru_cache
 from importlib.resources import files
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
@@ -36,7 +36,7 @@ _TAIL_SHIFT = 64 - QUANTILE_BITS
 _STREAM_REGIONS = 1  # selects the seed's random stream for placing nodes in regions
 # SimBlock's scale of the Pareto law is this much below the mean latency.
 PARETO_OFFSET_MS = 5
-Milliseconds: TypeAlias = int | Fraction
+type Milliseconds = int | Fraction
 WAN_LATENCY, WAN_JITTER, WAN_BITS_PER_S = 20 * MILLISECOND, 5 * MILLISECOND, 100_000_000
 PORTS, DELAYS = ("both", "sender"), ("per-link", "per-message")
 # How long a link keeps a random delay: a fixed time for `Regions`, and a multiple of the jitter for `Lan`. In-order

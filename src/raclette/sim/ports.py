@@ -11,11 +11,8 @@ the testbed of real processes use it. `Calendar` fixes the arrival when the fram
 
 from bisect import bisect_left
 from heapq import heapify, heappop, heappush
-from typing import Generic, TypeVar
 
 from raclette.primitives.units import MILLISECOND
-
-T = TypeVar("T")
 
 # For callers of `Calendar`: after a link has booked it for this long without a pause, the link leaves 1/128 of that
 # time (a right shift by `PAUSE_SHIFT`) to other links.
@@ -23,7 +20,7 @@ BURST_NS = 10 * MILLISECOND
 PAUSE_SHIFT = 7
 
 
-class Transfer(Generic[T]):
+class Transfer[T]:
     """One frame at a `FairPort`: `left` is the port time that it still needs, `due` its arrival on an idle path."""
 
     __slots__ = ("due", "handicap", "item", "left", "sender")
@@ -36,7 +33,7 @@ class Transfer(Generic[T]):
         self.item = item
 
 
-class FairPort(Generic[T]):
+class FairPort[T]:
     """A receiving port with preemptive, self-clocked fair queueing between senders.
 
     A transfer gets a finish tag when it reaches the port: the port time that it needs, plus its sender's last tag or

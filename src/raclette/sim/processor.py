@@ -78,7 +78,7 @@ class Processor:
         "times",
     )
 
-    def __init__(self, world: "World", host: "Host", times: int = 0) -> None:
+    def __init__(self, world: World, host: Host, times: int = 0) -> None:
         self._world, self._host = world, host
         self.times = times
         self.imposed: list[int] = []
@@ -113,7 +113,7 @@ class Processor:
 
     # Events in
 
-    def adopt(self, waiting: Iterable["QueuedEvent"], free_at: int) -> None:
+    def adopt(self, waiting: Iterable[QueuedEvent], free_at: int) -> None:
         """Take over the queued events of a host that had no CPU model."""
         self._local_events.extend(waiting)
         self._free_at = free_at
@@ -128,7 +128,7 @@ class Processor:
         self._frames[peer][frame.lane].append(frame)
         self._process()
 
-    def happen(self, queued: "QueuedEvent") -> None:
+    def happen(self, queued: QueuedEvent) -> None:
         """Queue a local event."""
         self._local_events.append(queued)
         self._process()

@@ -133,7 +133,7 @@ class WarmUp(NamedTuple):
     time: int = 0
     blocks: int = 0
 
-    def end(self, record: "RunRecord") -> int:
+    def end(self, record: RunRecord) -> int:
         """Return the time (ns) from which `record` is measured; after its end if the chain is too short."""
         if not self.blocks:
             return self.time
@@ -219,7 +219,7 @@ class RunRecord:
         return asdict(self)
 
     @classmethod
-    def from_json(cls, data: dict[str, Any]) -> "RunRecord":
+    def from_json(cls, data: dict[str, Any]) -> RunRecord:
         """Parse the output of `to_json`. Raises Misuse for another version or shape."""
         if data.get("version") != RECORD_VERSION:
             raise Misuse(
@@ -227,7 +227,7 @@ class RunRecord:
                 f"{RECORD_VERSION}; run the simulation again"
             )
         try:
-            rows = {
+            rows: dict[str, Any] = {
                 "blocks": [BlockRecord(**row) for row in data["blocks"]],
                 "heads": [HeadChange(*row) for row in data["heads"]],
                 "finals": [Finality(*row) for row in data["finals"]],

@@ -8,7 +8,7 @@ NAK-n are rules of spec/nakamoto.md.
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from raclette.chain.dict_state import DictState
 from raclette.chain.genesis import Genesis
@@ -21,7 +21,7 @@ from raclette.node.view import NodeView
 from raclette.primitives.errors import InvalidBlock, Refused
 from raclette.primitives.hashing import ZERO_HASH
 
-Property: TypeAlias = Literal["validity", "exactly-once", "supply"]
+type Property = Literal["validity", "exactly-once", "supply"]
 
 
 class ReplayFailed(Exception):

@@ -8,7 +8,7 @@ against a node whose operator has named a *trusted block*. Before such a node im
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Literal, NamedTuple, TypeAlias, cast
+from typing import Literal, NamedTuple, cast
 
 from raclette.chain.header import Header
 from raclette.chain.ledger import Transaction
@@ -28,7 +28,7 @@ from raclette.store.memory import MemoryStore
 
 # How a liar answers a request for the proof of the past: not at all, with the true headers, with false ones, or with
 # false ones below the trusted header.
-Answer: TypeAlias = Literal["none", "true", "false", "spliced"]
+type Answer = Literal["none", "true", "false", "spliced"]
 # Virtual time between two polls of `make_history`, and after which it gives up.
 _SLICE_NS, _MAKING_NS_MAX = 100 * MILLISECOND, 10 * SECOND
 

@@ -19,7 +19,7 @@ import json
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterator, Mapping
 from heapq import merge
-from typing import Any, NamedTuple, TypeAlias, TypeVar
+from typing import Any, NamedTuple
 
 from raclette.chain.header import Header
 from raclette.engine.effects import Effect
@@ -51,9 +51,6 @@ TRACE_VERSION = 1
 # Most headers, and most decoded frames, that a tracer remembers.
 REMEMBERED_MAX = 16_384
 
-K = TypeVar("K")
-V = TypeVar("V")
-
 
 class Line(NamedTuple):
     """One event. `time` is virtual, in ns; None stands for what does not apply."""
@@ -78,7 +75,7 @@ class Line(NamedTuple):
         return json.dumps(self._asdict(), separators=(",", ":"), default=str) + "\n"
 
 
-Write: TypeAlias = Callable[[Line], None]
+type Write = Callable[[Line], None]
 
 
 def first_line(protocol: str, nodes: int, seed: int, fidelity: str, liars: list[int], genesis: str) -> Line:
@@ -330,7 +327,7 @@ def _hex(block_hash: bytes) -> str:
     return "0x" + block_hash.hex()
 
 
-def _cache_put(cache: OrderedDict[K, V], key: K, value: V) -> None:
+def _cache_put[K, V](cache: OrderedDict[K, V], key: K, value: V) -> None:
     cache[key] = value
     if len(cache) > REMEMBERED_MAX:
         cache.popitem(last=False)

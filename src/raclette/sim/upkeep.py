@@ -55,7 +55,7 @@ class Installed(NamedTuple):
     header: int = 0
 
     @classmethod
-    def of(cls, snapshot: Snapshot) -> "Installed":
+    def of(cls, snapshot: Snapshot) -> Installed:
         """Return the heights of a verified snapshot."""
         # Both lists are newest first. Each entry of `blocks` is (block, receipts).
         return cls(snapshot.headers[0].number, snapshot.blocks[-1][0].number, snapshot.headers[-1].number)

@@ -185,7 +185,7 @@ class Operators:
         world: World,
         plan: Sequence[PlannedTerm],
         signers: Sequence[Signer],
-        resets: "Resets",
+        resets: Resets,
         is_workload_done: Callable[[], bool] = lambda: True,
     ) -> None:
         self._is_workload_done = is_workload_done

@@ -20,7 +20,7 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
-from typing import Any, Protocol, TypeAlias, runtime_checkable
+from typing import Any, Protocol, runtime_checkable
 
 from raclette.chain.header import Header
 from raclette.chain.ledger import Transaction
@@ -62,13 +62,13 @@ REDIAL_NS = SECOND
 OPENED_MAX = 8_192
 _STREAM_CRASH = 3  # base number of the random streams that decide which writes survive a crash
 
-NodeFactory: TypeAlias = Callable[[int, MemoryStore], HostedNode]
+type NodeFactory = Callable[[int, MemoryStore], HostedNode]
 
 
 class Observer(Protocol):
     """Read-only observer of a world, such as a checker, log or measurement."""
 
-    def observe(self, world: "World", host: Host, notice: Notice) -> None:
+    def observe(self, world: World, host: Host, notice: Notice) -> None:
         """Handle a node's notice to its host."""
 
 
@@ -76,7 +76,7 @@ class Observer(Protocol):
 class Listener(Protocol):
     """Observer of each frame at the moment a node handles it."""
 
-    def heard(self, world: "World", host: Host, peer: bytes, parcel: Parcel) -> None:
+    def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
         """Observe a parcel from `peer` (node id) that `host` is about to handle if the link still exists."""
 
 

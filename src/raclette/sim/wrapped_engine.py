@@ -148,7 +148,7 @@ class NodeWorld:
         """Record why a check is skipped in this run."""
         self.excuses.add(reason)
 
-    def find_header(self, asking: "NodeReplica", block_hash: bytes) -> Header | None:
+    def find_header(self, asking: NodeReplica, block_hash: bytes) -> Header | None:
         """Return the header from the chain of `asking` or of a replica in `running`; None if none has it."""
         headers = (replica.chain.header(block_hash) for replica in (asking, *self.running.values()))
         return next((header for header in headers if header is not None), None)

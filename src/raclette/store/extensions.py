@@ -161,7 +161,7 @@ def second_copy_of(module: ModuleType, name: str) -> ModuleType | None:
     return None
 
 
-def refuse_borrowed(place: Path, sources: "Iterable[Source]") -> None:
+def refuse_borrowed(place: Path, sources: Iterable[Source]) -> None:
     """Raise ConfigError if the extension at `place` uses a helper module from the folder of an earlier extension.
 
     `sources` are the extension's files and those that it imports. Such an import works only because the earlier load
@@ -190,13 +190,13 @@ def _is_valid_name(name: str) -> bool:
 
 
 @cache
-def _installed(kind: Kind) -> tuple["EntryPoint", ...]:
+def _installed(kind: Kind) -> tuple[EntryPoint, ...]:
     from importlib.metadata import entry_points  # slow, since it imports much of the `email` package
 
     return tuple(entry_points(group=f"raclette.{kind.word}s"))
 
 
-def _load_entry_point(entry: "EntryPoint", kind: Kind) -> ModuleType:
+def _load_entry_point(entry: EntryPoint, kind: Kind) -> ModuleType:
     """Import an installed extension. Raises ConfigError."""
     before = set(sys.modules)
     try:
@@ -236,7 +236,7 @@ def _modules(folder: Path) -> list[str]:
 def _has_factory(file: Path, kind: Kind) -> bool:
     try:
         return kind.maker in _top_level_names(file)
-    except (ConfigError, OSError):  # reported when it is requested by name
+    except ConfigError, OSError:  # reported when it is requested by name
         return False
 
 

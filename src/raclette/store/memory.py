@@ -95,7 +95,7 @@ class MemoryStore:
         """Batches written since the last `sync` (0 without the crash model)."""
         return len(self._unsynced)
 
-    def crash(self, keep: int | Random = 0) -> "MemoryStore":
+    def crash(self, keep: int | Random = 0) -> MemoryStore:
         """Close this store and return it as after a power loss, with the first `keep` unsynced batches.
 
         A `Random` draws `keep` uniformly. Raises Misuse without the crash model, or if `keep` is negative.

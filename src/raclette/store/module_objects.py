@@ -29,7 +29,7 @@ def note_imported(module: ModuleType) -> None:
 def has_changed(module: ModuleType) -> bool:
     """Return whether any of the module's objects differs from those at `note_imported`; True if it was never noted."""
     before, now = _imported.get(module, []), _objects(module)
-    return len(before) != len(now) or any(map(operator.is_not, before, now))
+    return len(before) != len(now) or any(map(operator.is_not, before, now, strict=True))
 
 
 def is_used_by_program(module: ModuleType) -> bool:

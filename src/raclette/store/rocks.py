@@ -119,7 +119,7 @@ class RocksStore:
     ) -> Iterator[tuple[bytes, bytes]]:
         return _Scan(self.cursor(table), start, stop, reverse)
 
-    def cursor(self, table: Table) -> "_Cursor":
+    def cursor(self, table: Table) -> _Cursor:
         """Return an iterator over the current state of `table`, released when the store closes."""
         try:
             cursor = _Cursor(self, table, self._tables[table].iter())

@@ -96,7 +96,7 @@ class RowReader:
         try:
             self.manifest: dict[str, Any] = json.loads(self._read_frame(MANIFEST_BYTES_MAX))
             found_kind = self.manifest["kind"]
-        except (ValueError, LookupError, TypeError, RecursionError):
+        except ValueError, LookupError, TypeError, RecursionError:
             raise self._damaged("its manifest is unreadable") from None
         if kind and found_kind != kind:
             raise StoreRefused(f"{name}: is a {found_kind!r:.40}; expected a {kind}")
@@ -112,7 +112,7 @@ class RowReader:
                     if (position := key_end + value_size) > len(frame):
                         raise self._damaged("a row is longer than its frame")
                     yield table, frame[key_end - key_size : key_end], frame[key_end:position]
-            except (ValueError, struct.error):
+            except ValueError, struct.error:
                 raise self._damaged("a frame has no rows of a known table") from None
         if self._file.read(1):
             raise self._damaged("data follows its end")

@@ -61,7 +61,7 @@ class SharedFolder:
         found = (self.find(path.name) for path in self.path.iterdir()) if self.path.exists() else ()
         return sorted(filter(None, found), key=lambda path: (path.stat().st_mtime_ns, path.name))
 
-    def copy_from(self, source: "SharedFolder") -> list[Path]:
+    def copy_from(self, source: SharedFolder) -> list[Path]:
         """Add the files that only `source` has. Return those that differ from their hash. Raises OSError."""
         damaged = []
         for path in source.files():

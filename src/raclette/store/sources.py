@@ -117,7 +117,7 @@ def imported_by(file: Path) -> Iterator[str]:
     """Yield the top-level names of a file's absolute imports; nothing if it cannot be read or parsed."""
     try:
         tree = ast.parse(file.read_bytes(), str(file))
-    except (OSError, SyntaxError, ValueError, RecursionError):
+    except OSError, SyntaxError, ValueError, RecursionError:
         return
     for node in ast.walk(tree):
         match node:
@@ -147,7 +147,7 @@ def _is_miscompiled(module: ModuleType | None) -> bool:
         return False
     try:
         return loader.get_code(loader.name) != loader.source_to_code(loader.get_data(loader.path), loader.path)
-    except (OSError, SyntaxError, ValueError):  # the file was changed or deleted, which `is_edited` reports
+    except OSError, SyntaxError, ValueError:  # the file was changed or deleted, which `is_edited` reports
         return False
 
 
@@ -155,7 +155,7 @@ def _places(name: str) -> list[Path]:
     """Return the file of a top-level module, or the folders of a package, without importing it."""
     try:
         return _places_of(find_spec(name))
-    except (ImportError, ValueError):
+    except ImportError, ValueError:
         return []
 
 

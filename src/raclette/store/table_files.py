@@ -9,7 +9,6 @@ import io
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 from raclette.primitives.spelling import quoted
 from raclette.primitives.tables import Reading, listing
@@ -17,11 +16,10 @@ from raclette.primitives.text import TextError, decode
 from raclette.store.text_files import read_bytes
 from raclette.store.workbooks import NO_RESULT, SheetRow, is_workbook, read_workbook
 
-T = TypeVar("T")
 RowSelection = Callable[[list[SheetRow]], list[SheetRow]]
 
 
-def read_table(path: Path, parse: Callable[[str], Reading[T]], select_rows: RowSelection = list) -> Reading[T]:
+def read_table[T](path: Path, parse: Callable[[str], Reading[T]], select_rows: RowSelection = list) -> Reading[T]:
     """Return what `parse` makes of a file's text. Raises OSError, or TextError; errors and summary name the file.
 
     `select_rows` gets a workbook's rows, and returns those to read.

@@ -14,5 +14,5 @@ def format_time(seconds: float, pattern: str = WITH_ZONE, zone: tzinfo | None = 
     """
     try:
         return datetime.fromtimestamp(seconds, UTC).astimezone(zone).strftime(pattern)
-    except (OverflowError, ValueError, OSError):
+    except OverflowError, ValueError, OSError:
         return f"{seconds} s"

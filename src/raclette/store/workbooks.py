@@ -146,7 +146,7 @@ def _sheets(data: bytes, looks: dict[str, dict[int, str]]) -> Iterator[Sheet]:
             cell_count += len(row) + 1  # an empty row counts too
             if cell_count > CELLS_MAX:
                 raise TextError(f"is a workbook of more than {CELLS_MAX} cells; {_ADVICE}")
-            texts = list(map(_text_of, row, formula_row))
+            texts = list(map(_text_of, row, formula_row, strict=False))
             is_struck = any(text and _is_struck(cell) for text, cell in zip(texts, row, strict=True))
             while texts and not texts[-1]:
                 texts.pop()

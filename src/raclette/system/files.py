@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, BinaryIO, TypeVar
+from typing import TYPE_CHECKING, BinaryIO
 
 if sys.platform == "win32":
     from raclette.system import windows
@@ -25,7 +25,6 @@ if TYPE_CHECKING or sys.platform != "win32":
     import grp
     import pwd
 
-T = TypeVar("T")
 
 # How long to retry a file operation on Windows while another program, such as a virus scanner, has the file open.
 HELD_SECONDS_MAX = 5.0
@@ -90,7 +89,7 @@ def delete_folder(folder: Path) -> None:
     retry_while_busy(lambda: shutil.rmtree(folder))
 
 
-def retry_while_busy(operation: Callable[[], T]) -> T:
+def retry_while_busy[T](operation: Callable[[], T]) -> T:
     """Call a file operation, and return its result.
 
     On Windows, a file that another program has open causes PermissionError, so the call is retried for up to

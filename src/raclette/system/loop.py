@@ -7,14 +7,12 @@ is accepted (CPython issue 93821).
 import asyncio
 import sys
 from collections.abc import Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 if sys.platform == "win32":
     import winloop as libuv
 else:
     import uvloop as libuv
-
-T = TypeVar("T")
 
 
 def new_loop() -> asyncio.AbstractEventLoop:
@@ -23,7 +21,7 @@ def new_loop() -> asyncio.AbstractEventLoop:
     return loop
 
 
-def run_loop(work: Coroutine[Any, Any, T]) -> T:
+def run_loop[T](work: Coroutine[Any, Any, T]) -> T:
     """Run `work` on a new event loop, as `asyncio.run` does."""
     result: T = libuv.run(work)
     return result

@@ -92,7 +92,7 @@ def lower_priority() -> None:
         os.nice(10)
 
 
-def start_with_pipe(command: list[str], pipe: int) -> "subprocess.Popen[bytes]":
+def start_with_pipe(command: list[str], pipe: int) -> subprocess.Popen[bytes]:
     """Start a child that inherits the descriptor or handle `pipe`. Its standard input closes with this process."""
     if sys.platform == "win32":
         os.set_handle_inheritable(pipe, True)

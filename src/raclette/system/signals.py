@@ -23,7 +23,7 @@ else:
     SHUTDOWN_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 
 
-def cancel_on_end(task: "asyncio.Task[object] | None") -> None:
+def cancel_on_end(task: asyncio.Task[object] | None) -> None:
     """Cancel a task of the main thread on END_SIGNALS, as Ctrl-C does."""
     if task is None:
         return

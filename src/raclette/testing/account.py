@@ -19,9 +19,9 @@ if TYPE_CHECKING:
 class Account(str):
     """A checksummed address (a `str`) bound to a chain. Any account can send, even without its key."""
 
-    _chain: "Chain"
+    _chain: Chain
 
-    def __new__(cls, chain: "Chain", address: bytes) -> "Account":
+    def __new__(cls, chain: Chain, address: bytes) -> Account:
         account = super().__new__(cls, checksum_address(address))
         account._chain = chain
         return account
@@ -73,6 +73,6 @@ class Account(str):
         """Set a word of the contract's storage."""
         self._chain.edit(self, storage={number: word})
 
-    def pay(self, receiver: object, wei: int, data: bytes = b"") -> "Receipt":
+    def pay(self, receiver: object, wei: int, data: bytes = b"") -> Receipt:
         """Send money. Raises Reverted if a contract there does not take it."""
         return self._chain.send(receiver, data, sender=self, value=wei)

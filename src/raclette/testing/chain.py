@@ -15,7 +15,7 @@ from functools import cached_property
 from importlib import import_module
 from os import PathLike
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import WeakSet
 
 from raclette.chain.ledger import StateReader
@@ -37,10 +37,9 @@ from raclette.testing.values import account_changes, address_bytes, checked_int,
 if TYPE_CHECKING:
     from web3 import AsyncWeb3, Web3
 
-T = TypeVar("T")
 
 # Open chains, which the pytest plugin restores.
-open_chains: WeakSet["Chain"] = WeakSet()
+open_chains: WeakSet[Chain] = WeakSet()
 
 
 class Chain:
@@ -99,7 +98,7 @@ class Chain:
         self.unmanage()
         self.silent.close()
 
-    def __enter__(self) -> "Chain":
+    def __enter__(self) -> Chain:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -243,13 +242,13 @@ class Chain:
         finally:
             restore()
 
-    def remember(self) -> "Return":
+    def remember(self) -> Return:
         """Return a callable that restores the chain's current state."""
         return Return(self, self.silent.mark(), dict(self._interfaces))
 
     # Direct state access
 
-    def look(self, read: Callable[[StateReader], T]) -> T:
+    def look[T](self, read: Callable[[StateReader], T]) -> T:
         """Apply `read` to the head's state, including direct edits."""
         # On a fork, `complete` fetches missing remote state and repeats the call.
         return self.silent.complete(lambda: read(self._dev.state))
@@ -266,7 +265,7 @@ class Chain:
         return self.silent.request(method, values)
 
     @cached_property
-    def web3(self) -> "Web3":
+    def web3(self) -> Web3:
         """A web3.py client of this chain."""
         provider = import_module("raclette.testing").RacletteProvider(self)  # explains how to install a missing web3
         from raclette.testing.provider import client_of
@@ -276,7 +275,7 @@ class Chain:
         return web3
 
     @cached_property
-    def async_web3(self) -> "AsyncWeb3":
+    def async_web3(self) -> AsyncWeb3:
         """An asynchronous web3.py client of this chain."""
         provider = import_module("raclette.testing").AsyncRacletteProvider(self)
         from web3 import AsyncWeb3

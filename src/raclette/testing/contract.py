@@ -64,11 +64,11 @@ class Contract:
     Examples: `token.balanceOf(bob)`, `token.transfer(bob, 5, sender=alice)`, and `token["f(uint256)"]` for an overload.
     """
 
-    def __init__(self, chain: "Chain", address: Account, interface: Interface) -> None:
+    def __init__(self, chain: Chain, address: Account, interface: Interface) -> None:
         self.address = address
         self._chain, self._interface = chain, interface
 
-    def __getattr__(self, name: str) -> "Function":
+    def __getattr__(self, name: str) -> Function:
         # Python's special names are never contract functions. And `copy` makes instances without `__init__`, on which
         # reading `self._interface` would call this method again without end.
         if name.startswith("__") or "_interface" not in vars(self):
@@ -80,7 +80,7 @@ class Contract:
             raise AttributeError(f"this contract has no function {name!r}; {hint}")
         return Function(self._chain, self.address, self._interface, entries)
 
-    def __getitem__(self, signature: str) -> "Function":
+    def __getitem__(self, signature: str) -> Function:
         return Function(self._chain, self.address, self._interface, [self._interface.function(signature)])
 
     def _functions(self) -> Iterator[Entry]:
@@ -115,7 +115,7 @@ class Function:
     - `gas`: the transaction's gas limit. None leaves it to the chain, and a read-only call ignores it.
     """
 
-    def __init__(self, chain: "Chain", address: Account, interface: Interface, entries: list[Entry]) -> None:
+    def __init__(self, chain: Chain, address: Account, interface: Interface, entries: list[Entry]) -> None:
         self._chain = chain
         self._address = address
         self._interface = interface

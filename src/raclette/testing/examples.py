@@ -23,7 +23,7 @@ class ExampleIsolation:
     function that restores it.
     """
 
-    def __init__(self, remember: Callable[[], "Return"]) -> None:
+    def __init__(self, remember: Callable[[], Return]) -> None:
         self._remember = remember
         self._seen: WeakSet[Any] = WeakSet()
         self._is_restoring = False
@@ -38,7 +38,7 @@ class ExampleIsolation:
             go_back = self._remember()
             sys.modules["hypothesis.control"].cleanup(lambda: self._restore(go_back))
 
-    def _restore(self, go_back: "Return") -> None:
+    def _restore(self, go_back: Return) -> None:
         self._is_restoring = True  # an enclosing example must not remember the state that is undone here
         try:
             with suppress(Misuse):  # the example has reset the chain itself

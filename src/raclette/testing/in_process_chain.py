@@ -18,7 +18,7 @@ import time
 from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from threading import RLock
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 from weakref import finalize
 
 import orjson
@@ -43,8 +43,6 @@ from raclette.rpc.lookup import Lookup
 from raclette.rpc.read_only_calls import unsigned_transaction
 from raclette.rpc.state_snapshots import StateSnapshot
 from raclette.rpc.table import Context
-
-T = TypeVar("T")
 
 # Contracts first run on the Python EVM. Once the chain has used LOAD_S CPU seconds, it switches to the faster native
 # EVM if that is already compiled. After COMPILE_S it switches in any case, and compiles it (once per machine).
@@ -108,7 +106,7 @@ class InProcessChain:
         self._original_on_replaced()
         self.dev.clock.stop()
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Run `work` to completion and return its result; this blocks asynchronous callers too."""
         if self.is_closed:
             work.close()
@@ -141,7 +139,7 @@ class InProcessChain:
         for line in (line for lines in mined.said for line in lines):
             print(line)  # pytest shows it for failed tests
 
-    def complete(self, work: Callable[[], T]) -> T:
+    def complete[T](self, work: Callable[[], T]) -> T:
         """Call `work` under the lock. On a fork it is repeated after each fetch of missing state. Raises ForkError."""
         with self._lock:
             self.before_use()

@@ -30,7 +30,7 @@ def _shortcuts() -> ModuleType | None:
     return None
 
 
-def client_of(provider: "RacletteProvider") -> web3.Web3:
+def client_of(provider: RacletteProvider) -> web3.Web3:
     """Return `Web3(provider)`, with the shortcut past the formatters if possible."""
     shortcuts = _shortcuts()
     return web3.Web3(provider, modules=None if shortcuts is None else shortcuts.modules())

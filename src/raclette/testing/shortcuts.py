@@ -110,7 +110,11 @@ def _is_ordinary(name: str, value: Any) -> bool:
 def _format(method: str, params: Any) -> Any:
     """Format an ordinary transaction directly: web3.py computes each address's checksum three times."""
     fields, rest = _transaction_in(method, params), tuple(params[1:])
-    if fields is None or rest not in ((), ("latest",)) or not all(map(_is_ordinary, fields, fields.values())):
+    if (
+        fields is None
+        or rest not in ((), ("latest",))
+        or not all(map(_is_ordinary, fields, fields.values(), strict=True))
+    ):
         return get_request_formatters(method)(params)
     return {name: hex(value) if type(value) is int else value for name, value in fields.items()}, *rest
 

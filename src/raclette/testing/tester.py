@@ -91,7 +91,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         num_accounts: int | None = None,
         genesis_parameters: Fields | None = None,
         hd_path: str | None = None,
-    ) -> "RacletteBackend":
+    ) -> RacletteBackend:
         """Create a backend with the accounts of a mnemonic."""
         state = cls.generate_genesis_state(genesis_state_overrides, num_accounts, mnemonic, hd_path)
         return cls(genesis_parameters, state, mnemonic, hd_path)

@@ -68,7 +68,7 @@ def _exact_integer(value: Any) -> int | None:
             return None
     try:
         number = int(value)
-    except (ValueError, OverflowError):  # NaN, infinity
+    except ValueError, OverflowError:  # NaN, infinity
         return None
     return number if number == value else None
 

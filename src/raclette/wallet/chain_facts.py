@@ -76,7 +76,7 @@ async def mines_on_request(client: RpcClient) -> bool:
     """Return whether the node makes blocks only after `raclette chain mine`. False if the call fails."""
     try:
         return bool((await client.call("raclette_consensusState")).get("mines_on_request"))
-    except (RpcError, Unreachable):
+    except RpcError, Unreachable:
         return False
 
 

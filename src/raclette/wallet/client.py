@@ -59,7 +59,7 @@ REFUSAL_SHOWN_MAX = 120
 
 
 @cache
-def _trust() -> "ssl.SSLContext":
+def _trust() -> ssl.SSLContext:
     """Return the TLS context. Cached: loading takes 50 ms, and a network has a client per node."""
     import httpx
 
@@ -78,7 +78,7 @@ class RpcClient:
         self._next, self._timeout = 0, timeout or TIMEOUT_S
         self._http = self._new_http_client()
 
-    def _new_http_client(self) -> "httpx.AsyncClient":
+    def _new_http_client(self) -> httpx.AsyncClient:
         import httpx
 
         from raclette.live.proxies import http_client
@@ -88,7 +88,7 @@ class RpcClient:
         trust = False if self.url.lower().startswith("http:") else _trust()  # plain HTTP needs no certificates
         return http_client(self.url, timeout=self._timeout, limits=limits, headers=headers, verify=trust)
 
-    async def __aenter__(self) -> "RpcClient":
+    async def __aenter__(self) -> RpcClient:
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -146,7 +146,7 @@ class RpcClient:
         """
         try:
             return await self.call("eth_getTransactionByHash", transaction_hash) is not None
-        except (RpcError, Unreachable):
+        except RpcError, Unreachable:
             return False
 
     async def _exchange(self, body: Any, tries_max: int) -> tuple[Any, int]:
@@ -176,10 +176,10 @@ class RpcClient:
                 message += " Name another with --rpc URL; `raclette up` starts a new network on this machine"
             raise Unreachable(message, may_have_arrived=was_sent)
 
-    async def _send(self, content: bytes) -> "httpx.Response":
+    async def _send(self, content: bytes) -> httpx.Response:
         return await self._http.post(self.url, content=content, timeout=self._timeouts_for(content))
 
-    def _timeouts_for(self, content: bytes) -> "httpx.Timeout":
+    def _timeouts_for(self, content: bytes) -> httpx.Timeout:
         """Return timeouts that include the time for a slow upload, since httpx does not report its progress."""
         import httpx
 
@@ -188,7 +188,7 @@ class RpcClient:
         )
 
     @asynccontextmanager
-    async def socket(self) -> AsyncIterator["RpcSocket"]:
+    async def socket(self) -> AsyncIterator[RpcSocket]:
         """Open a WebSocket to the same address, for subscriptions and many small calls."""
         from websockets.asyncio.client import connect
         from websockets.exceptions import InvalidHandshake, InvalidProxy
@@ -219,7 +219,7 @@ class RpcClient:
 class RpcSocket:
     """Calls and notifications over one WebSocket. Made by `RpcClient.socket`."""
 
-    def __init__(self, connection: "ClientConnection") -> None:
+    def __init__(self, connection: ClientConnection) -> None:
         self._connection = connection
         self._next = 0  # the last JSON-RPC id used
         self._waiting: dict[int, asyncio.Future[dict[str, Any]]] = {}  # unanswered calls by id; `read` resolves them
@@ -242,13 +242,13 @@ class RpcSocket:
             raise Unreachable(f"the WebSocket was closed: {error}") from error
         return _result(await future, method, parameters)
 
-    async def heads(self) -> AsyncGenerator[dict[str, Any], None]:
+    async def heads(self) -> AsyncGenerator[dict[str, Any]]:
         """Subscribe to new heads and yield them until the connection ends."""
         await self.call("eth_subscribe", "newHeads")
         async for head in self.subscribed_heads():
             yield head
 
-    async def subscribed_heads(self) -> AsyncGenerator[dict[str, Any], None]:
+    async def subscribed_heads(self) -> AsyncGenerator[dict[str, Any]]:
         """Yield the queued and future heads, for a caller that has sent `eth_subscribe` itself."""
         while (head := await self._heads.get()) is not None:
             yield head

@@ -14,7 +14,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from socket import SOCK_STREAM
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from raclette.live.progress_timeout import progress_timeout
 from raclette.primitives.errors import ConfigError, RacletteError
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     import httpx
 
 # Finds the IP addresses of a host name and port. Raises OSError.
-Resolve: TypeAlias = Callable[[str, int], Awaitable[Sequence[str]]]
+type Resolve = Callable[[str, int], Awaitable[Sequence[str]]]
 
 REDIRECTS_MAX = 5
 # A download fails after this many seconds without any byte.
@@ -59,7 +59,7 @@ class Absent(NotFetched):
     """The server answered that it does not have the file."""
 
 
-def parse_link(text: str) -> "httpx.URL":
+def parse_link(text: str) -> httpx.URL:
     """Parse an http or https URL without credentials. Raises ConfigError for anything else."""
     import httpx
 
@@ -82,7 +82,7 @@ class Downloader:
         *,
         allows_private: bool = False,
         resolve: Resolve | None = None,
-        transport: "httpx.AsyncBaseTransport | None" = None,
+        transport: httpx.AsyncBaseTransport | None = None,
     ) -> None:
         self._allows_private = allows_private
         self._resolve = resolve or _resolve
@@ -123,7 +123,7 @@ class Downloader:
             raise NotFetched(str(error) or type(error).__name__) from None
         raise NotFetched(f"more than {REDIRECTS_MAX} redirects")
 
-    async def _allowed_addresses(self, url: "httpx.URL", *, is_trusted: bool) -> Sequence[str]:
+    async def _allowed_addresses(self, url: httpx.URL, *, is_trusted: bool) -> Sequence[str]:
         """Resolve the host. Raises NotFetched if it has no address, or one that is not allowed."""
         _, host, port = _origin_of(url)
         try:
@@ -138,7 +138,7 @@ class Downloader:
                 raise NotFetched(f"{host} is {address}, a special address from which Raclette never downloads")
         return addresses
 
-    async def _download(self, url: "httpx.URL", addresses: Sequence[str], write: Callable[[bytes], None]) -> str | None:
+    async def _download(self, url: httpx.URL, addresses: Sequence[str], write: Callable[[bytes], None]) -> str | None:
         """Fetch from the first address that answers. Returns where a redirect leads, or None when all is written."""
         import httpx
 
@@ -189,7 +189,7 @@ def _unwrap_ipv4(address: IPv4Address | IPv6Address) -> IPv4Address | IPv6Addres
     return address.ipv4_mapped or address.sixtofour or address
 
 
-def _parse_untrusted_link(link: str) -> "httpx.URL":
+def _parse_untrusted_link(link: str) -> httpx.URL:
     """Parse like `parse_link`, but raise NotFetched, after which the caller can try another source."""
     try:
         return parse_link(link)
@@ -197,7 +197,7 @@ def _parse_untrusted_link(link: str) -> "httpx.URL":
         raise NotFetched(str(error)) from None
 
 
-def _origin_of(url: "httpx.URL") -> tuple[str, str, int]:
+def _origin_of(url: httpx.URL) -> tuple[str, str, int]:
     return url.scheme, url.raw_host.decode(), url.port or _PORTS[url.scheme]
 
 

@@ -263,7 +263,7 @@ class Wallet:
             own_fields = keystore.get("x-raclette") or {}
             public_key = bytes.fromhex(str(own_fields.get("publicKey", "0x"))[2:])
             address = parse_address(str(keystore.get("address") or _address_in_name(path)))
-        except (AttributeError, LookupError):  # JSON that is not an object, or no address in the file or its name
+        except AttributeError, LookupError:  # JSON that is not an object, or no address in the file or its name
             raise ConfigError(
                 f"{path} is not a keystore: it has no address. If it holds a key, `raclette wallet import` finds it"
             ) from None

@@ -12,7 +12,7 @@ A node is *stalled* if it sees no new blocks, perhaps because it is cut off. The
 
 import asyncio
 from collections.abc import Callable, Mapping
-from typing import Any, NamedTuple, Protocol, TypeAlias
+from typing import Any, NamedTuple, Protocol
 
 from raclette.ledgers.coins.script import lock_to
 from raclette.ledgers.coins.transaction import Output, decode_spend
@@ -27,7 +27,7 @@ from raclette.wallet.rpc_errors import RpcError, Unreachable
 from raclette.wallet.rpc_retries import SEND
 
 # Predicate: whether a pending transaction, in JSON-RPC's format, makes the same request.
-Equal: TypeAlias = Callable[[Mapping[str, Any]], bool]
+type Equal = Callable[[Mapping[str, Any]], bool]
 
 # How long a command waits for its transaction to be in a block.
 INCLUSION_TIMEOUT_S = 60.0

@@ -237,7 +237,7 @@ class Pins:
             return {}
         try:
             return {node: parse_fingerprint(text) for node, text in read_json(self._addresses_file).items()}
-        except (RacletteError, AttributeError):
+        except RacletteError, AttributeError:
             raise ConfigError(f"{self._addresses_file} is damaged: delete it") from None
 
     def _save_addresses(self, addresses: dict[str, bytes]) -> None:
@@ -267,7 +267,7 @@ class Pins:
                 rules = None if content["rules"] is None else Genesis.from_json(content["rules"])
                 borders, resets = (tuple(map(bytes.fromhex, content[key])) for key in ("borders", "resets"))
                 return Pin(bytes.fromhex(file.stem), rules, tuple(map(node_of, content["nodes"])), borders, resets)
-        except (RacletteError, LookupError, TypeError, ValueError, AttributeError):
+        except RacletteError, LookupError, TypeError, ValueError, AttributeError:
             raise ConfigError(
                 f"{file} is damaged: delete it, then save the chain as trusted again with `raclette wallet pin "
                 f"0x{file.stem}`"

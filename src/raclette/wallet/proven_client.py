@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from raclette.chain.header import Header
 from raclette.chain.ledger import Ledger
@@ -49,7 +49,6 @@ from raclette.wallet.trusted_chain import TrustedChain, check_density, read_hex,
 if TYPE_CHECKING:
     import httpx
 
-T = TypeVar("T")
 
 # About a million accounts. A wallet takes a larger genesis file from disk.
 GENESIS_BYTES_MAX = 128 * MEBIBYTE
@@ -59,7 +58,7 @@ POLL_S = 0.1  # between two requests while waiting for a certificate
 # Seconds to wait for a transaction's certificate.
 FINALITY_S = 30.0
 # Returns the encoded resets that the user has given for the chain with a fingerprint.
-Resets: TypeAlias = Callable[[bytes], Sequence[bytes]]
+type Resets = Callable[[bytes], Sequence[bytes]]
 
 
 @contextmanager
@@ -302,7 +301,7 @@ class ProvenClient(RpcClient):
 
         return await self._run_on_proven_state(run, "raclette_proveCall", fields)
 
-    async def _run_on_proven_state(self, run: Callable[[ProvenState], T], method: str, *parameters: Any) -> T:
+    async def _run_on_proven_state[T](self, run: Callable[[ProvenState], T], method: str, *parameters: Any) -> T:
         """Fetch state proofs with `method`, and return the result of `run` on the state that they prove."""
         try:
             parts = await self.unverified(method, *parameters, hex_data(self.header.hash))
@@ -316,7 +315,7 @@ class ProvenClient(RpcClient):
             with _checking_answer(method):
                 state.check()  # raises if a read was unproven, even if `run` caught that error
 
-    async def _send(self, content: bytes) -> "httpx.Response":
+    async def _send(self, content: bytes) -> httpx.Response:
         """Send a request. Fail if the answer is too large or arrives too slowly."""
         import httpx
 

@@ -60,7 +60,7 @@ class Incoming:
         # A decrypted file is accessible only to its owner.
         self._file = open(self._temporary, "xb", opener=private if key else None)  # noqa: SIM115
 
-    def __enter__(self) -> "Incoming":
+    def __enter__(self) -> Incoming:
         return self
 
     def __exit__(self, *_: object) -> None:

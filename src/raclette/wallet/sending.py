@@ -17,7 +17,7 @@ result adds `block` and `succeeded` once it is in a block, or `waits` with a rea
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from raclette.ledgers.coins.execution import coinbase_hash, genesis_hash
 from raclette.ledgers.coins.transaction import Coin, Spend, decode_spend
@@ -64,7 +64,7 @@ def fee_bid(sent: Sent, chain_id: int) -> int:
     """Return the most that a transaction can pay as its fee, in wei."""
     try:
         fields = fields_of(sent, chain_id)
-    except (DecodeError, Refused):  # an entry or a vote in its ledger's own format, which has no fee
+    except DecodeError, Refused:  # an entry or a vote in its ledger's own format, which has no fee
         return 0
     return fields.fee if isinstance(fields, Spend) else fields.gas * fields.max_fee
 
@@ -135,9 +135,9 @@ class StepRecorder:
 
 
 # Signs and submits one transaction and returns its hash and nonce, or None if nothing is left to do.
-Step: TypeAlias = Callable[[StepRecorder], Awaitable[dict[str, Any] | None]]
+type Step = Callable[[StepRecorder], Awaitable[dict[str, Any] | None]]
 # Adds `block` and `succeeded`, or `waits`, to a submitted transaction; or nothing, if the command does not wait.
-Outcome: TypeAlias = Callable[[dict[str, Any]], Awaitable[dict[str, Any]]]
+type Outcome = Callable[[dict[str, Any]], Awaitable[dict[str, Any]]]
 
 
 async def request_of(client: RpcClient, account: bytes, command: str, contents: Sequence[object]) -> Request:
@@ -294,7 +294,7 @@ async def _is_done_elsewhere(record: Record, step: int, past: AccountPast | None
         return False
     try:
         purpose = purpose_of(fields_of(record.transactions[step], record.request.chain_id))
-    except (DecodeError, Refused):  # an entry or a vote in its ledger's own format, which has no mark
+    except DecodeError, Refused:  # an entry or a vote in its ledger's own format, which has no mark
         return False
     await past.refresh()
     return await past.find(purpose, mark_of(record.name, step), record.name) is not None
@@ -313,7 +313,7 @@ async def is_superseded(client: RpcClient, account: bytes, sent: Sent, *, needs_
         return await is_nonce_superseded(client, account, sent, "finalized" if needs_final else "latest")
     try:
         coins = decode_spend(sent.raw, int(await client.call("eth_chainId"), 16), names=True).coins
-    except (DecodeError, Refused):  # a data entry has neither nonce nor coins, so nothing supersedes it
+    except DecodeError, Refused:  # a data entry has neither nonce nor coins, so nothing supersedes it
         return False
     height = await _final_height(client) if needs_final else await height_of(client)
     for coin in coins:
@@ -393,7 +393,7 @@ async def _update_record(client: RpcClient, record: Record, results: dict[int, d
             return
         height = int(status["finalized"]["number"])
         included = {step: one if "block" in one else await in_block(client, one) for step, one in results.items()}
-    except (RpcError, Unreachable):
+    except RpcError, Unreachable:
         height, included = 0, {}  # without an answer, no step counts as final
     final_steps = {step for step, one in included.items() if one is not None and one["block"] <= height}
     failed_steps = {step for step, result in results.items() if not result.get("succeeded", True)}

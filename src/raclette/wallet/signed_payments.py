@@ -30,7 +30,7 @@ async def fee_paid(client: RpcClient, transaction_hash: str) -> PaidFee | None:
             return PaidFee(spend.fee, is_exact=True)
         if receipt := await client.call("eth_getTransactionReceipt", transaction_hash):
             return PaidFee(int(receipt["gasUsed"], 16) * int(receipt["effectiveGasPrice"], 16), is_exact=True)
-    except (RpcError, Unreachable):  # the payment is sent, so its command must not fail now
+    except RpcError, Unreachable:  # the payment is sent, so its command must not fail now
         return None
     return None if sent is None else PaidFee(int(sent["gas"], 16) * int(sent["gasPrice"], 16), is_exact=False)
 

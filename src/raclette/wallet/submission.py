@@ -137,7 +137,7 @@ async def hand_over(
             raise
         try:
             has_arrived = await is_known(client, sent)  # in the node's mempool or chain
-        except (RpcError, Unreachable):
+        except RpcError, Unreachable:
             sent |= {"waits": f"{client.url} may have taken it, and does not answer", "unanswered": True}
             return sent
         if not has_arrived:
@@ -153,7 +153,7 @@ async def _refuse_earlier_copy(client: RpcClient, sent: Sent) -> None:
     try:
         if not await is_known(client, sent):
             return
-    except (RpcError, Unreachable):
+    except RpcError, Unreachable:
         return  # the check is best effort
     if sent["nonce"] is None:
         # Prefer the ledger's own error for a duplicate. Sending is harmless, since the node has these bytes.

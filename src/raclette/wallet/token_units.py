@@ -33,7 +33,7 @@ async def unit_of(client: RpcClient, token: str) -> TokenUnit | None:
 
     try:
         symbol, decimals = await call_getter(b"symbol()", "string"), await call_getter(b"decimals()", "uint8")
-    except (RpcError, DecodeError):
+    except RpcError, DecodeError:
         return None
     shown = "".join(letter for letter in symbol if letter.isprintable() and letter != '"')
     return TokenUnit(shown[:SYMBOL_MAX], decimals) if decimals <= DECIMALS_MAX else None

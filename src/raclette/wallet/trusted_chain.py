@@ -35,7 +35,7 @@ def read_hex(value: Any) -> bytes:
     """Parse untrusted 0x text. Raises DecodeError."""
     try:
         data = bytes.fromhex(value[2:])
-    except (LookupError, TypeError, ValueError):
+    except LookupError, TypeError, ValueError:
         data = None
     if data is None or value[:2] != "0x" or len(value) != 2 + 2 * len(data):  # `fromhex` skips whitespace
         raise DecodeError("hex", "expected 0x and pairs of hexadecimal digits")

@@ -21,6 +21,6 @@ def without_signature(sent: Sent, chain_id: int) -> bytes:
             outputs = [[rlp.int_to_bytes(output.amount), output.lock] for output in spend.outputs]
             return rlp.encode([[coin.outpoint for coin in spend.coins], outputs])
         fields = rlp.as_list(rlp.decode(sent.raw[1:] if sent.raw[0] <= _TYPE_MAX else sent.raw))
-    except (DecodeError, Refused):  # an entry, whose signature is deterministic
+    except DecodeError, Refused:  # an entry, whose signature is deterministic
         return sent.raw
     return rlp.encode(fields[:-_SIGNATURE_FIELDS])

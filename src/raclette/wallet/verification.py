@@ -86,7 +86,7 @@ def is_public_key(value: Any) -> bool:
     """Return whether `value` is a public key as 0x text."""
     try:
         address_of(read_bytes(value))
-    except (DecodeError, LookupError, TypeError, ValueError):
+    except DecodeError, LookupError, TypeError, ValueError:
         return False
     return True
 

@@ -55,7 +55,7 @@ PARAMETERS = {
 class Lone:
     """An engine with a chain and a disk, whose effects are carried out or remembered."""
 
-    def __init__(self, node_id: bytes = IDS[0], before: "Lone | None" = None, **parameters: Any) -> None:
+    def __init__(self, node_id: bytes = IDS[0], before: Lone | None = None, **parameters: Any) -> None:
         """`before`: what a crash left."""
         self.chain: LightChain = before.chain.durable_copy() if before is not None else LightChain()
         self.records: dict[bytes, bytes] = dict(before.records) if before is not None else {}

@@ -250,7 +250,7 @@ class Bundle(Note):
 
 @message
 class Endless(Word):
-    before: "Endless | None"
+    before: Endless | None
 
 
 @message

@@ -1,7 +1,6 @@
 """Tests that misuse of valid signatures in senate neither frames honest holders nor grows their state."""
 
 from dataclasses import replace
-from typing import TypeVar
 
 import pytest
 from senate_world import World
@@ -13,8 +12,6 @@ from raclette.protocols.senate.codec import hash_justification
 from raclette.protocols.senate.engine import EARLY_BLOCKS_MAX
 from raclette.protocols.senate.evidence import check_evidence, two_proposals
 from raclette.protocols.senate.messages import Candidate, Commit, Proposal, Timeout
-
-M = TypeVar("M", bound=Message)
 
 STRANGER = b"\xcc" * 32
 THIEF = 3
@@ -33,7 +30,7 @@ def holds(world: World, message: Message) -> bool:
     return all(world.signatures.holds(claim) for claim in message.claims())
 
 
-def of_kind(world: World, kind: type[M]) -> list[M]:
+def of_kind[M: Message](world: World, kind: type[M]) -> list[M]:
     """What holders have said, in no particular order."""
     return [message for replica in world.replicas for message in replica.sent if isinstance(message, kind)]
 

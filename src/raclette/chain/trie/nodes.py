@@ -17,7 +17,6 @@ RLP prefixes in this file: 0x80 is the empty string, 0xa0 begins a 32-byte hash,
 
 from binascii import hexlify, unhexlify
 from collections.abc import Iterable
-from typing import TypeAlias
 
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import keccak256
@@ -130,7 +129,7 @@ class Extension:
 
     __slots__ = ("child", "child_ref", "path")
 
-    def __init__(self, path: bytes, child: "Subtree | None", child_ref: bytes) -> None:
+    def __init__(self, path: bytes, child: Subtree | None, child_ref: bytes) -> None:
         self.path = path
         self.child = child
         self.child_ref = child_ref
@@ -154,7 +153,7 @@ class Branch:
 
     __slots__ = ("children", "encoded")
 
-    def __init__(self, encoded: bytes, children: "list[Subtree | None]") -> None:
+    def __init__(self, encoded: bytes, children: list[Subtree | None]) -> None:
         self.encoded = encoded
         self.children = children
 
@@ -173,9 +172,9 @@ class Branch:
         return self.encoded
 
 
-Node: TypeAlias = Leaf | Extension | Branch
+type Node = Leaf | Extension | Branch
 # A child in memory: a node object, or a small subtree as its nodes' encodings, concatenated in pre-order (`subtrees`).
-Subtree: TypeAlias = Node | bytes
+type Subtree = Node | bytes
 
 
 def decode_node(data: bytes) -> Node:

@@ -22,7 +22,7 @@ Terms from `nodes` and `subtrees`:
 """
 
 from collections.abc import Mapping
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from raclette.chain.header import EMPTY_ROOT
 from raclette.chain.trie import subtrees as subtrees
@@ -46,7 +46,7 @@ from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.hashing import keccak256
 
 # (path with terminator, value; None removes), sorted by path.
-Change: TypeAlias = tuple[bytes, bytes | None]
+type Change = tuple[bytes, bytes | None]
 
 
 class NodeSource(Protocol):
@@ -98,11 +98,11 @@ class Trie:
         nodes, _ = self._walk(path_of(key))
         return [node.encode() for index, node in enumerate(nodes) if index == 0 or is_hashed(node)]
 
-    def update(self, changes: Mapping[bytes, bytes | None]) -> "Trie":
+    def update(self, changes: Mapping[bytes, bytes | None]) -> Trie:
         """Return a new version with the changes applied. An empty value or None removes the key."""
         return self.update_paths([(path_of(key), value or None) for key, value in changes.items()])
 
-    def update_paths(self, changes: list[Change]) -> "Trie":
+    def update_paths(self, changes: list[Change]) -> Trie:
         """Return a new version from (path, value) pairs with distinct paths. Sorts `changes` in place."""
         if not changes:
             return self

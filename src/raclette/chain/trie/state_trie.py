@@ -47,7 +47,7 @@ class StateTrie(Trie):
         root = root_in(self.get_path(path))  # from the account's record; `EMPTY_ROOT` if there is no such account
         return Trie() if root == EMPTY_ROOT else _storage_of(self.source, path, root)
 
-    def update_paths(self, changes: list[Change]) -> "StateTrie":
+    def update_paths(self, changes: list[Change]) -> StateTrie:
         """Return a new version with these (path, value) pairs. Unlike `updated`, it leaves all storage as it is."""
         return StateTrie(super().update_paths(changes).root, self.source, self.storages)
 
@@ -56,7 +56,7 @@ class StateTrie(Trie):
         storage = self.storage(path_of(keccak256(address)))
         return [storage.prove(keccak256(slot.to_bytes(HASH_BYTES))) for slot in slots]
 
-    def drop_shared_storages(self, base: "StateTrie") -> None:
+    def drop_shared_storages(self, base: StateTrie) -> None:
         """Drop the storage tries that are shared with `base`, the version that has just become the base.
 
         This version must descend from `base`. The shared tries are on disk by now, where `storage` finds them again.

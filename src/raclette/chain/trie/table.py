@@ -42,7 +42,7 @@ STORAGES_OPEN_MAX = 1_024
 class _StorageSource:
     """The node source of one account's storage trie, whose keys in the table begin with the account's path."""
 
-    def __init__(self, table: "TrieTable", path: bytes) -> None:
+    def __init__(self, table: TrieTable, path: bytes) -> None:
         self._table = table
         self._path = path
 

@@ -153,7 +153,7 @@ class Prompt:
             arguments = [*path, *self._inherited_options(path, rest), *rest]
             # Outside standalone mode, Click returns the exit code instead of exiting; None if the command just returns.
             return root.main(arguments, "raclette", standalone_mode=False) or OK
-        except (typer.Abort, KeyboardInterrupt):
+        except typer.Abort, KeyboardInterrupt:
             self._report_error("interrupted")
             return INTERRUPTED
 
@@ -191,7 +191,7 @@ class Prompt:
         try:
             offered = at_node(self._rpc, lambda client: client.call("raclette_status"))["capabilities"]
             return {name for name, capability in _REQUIRED_CAPABILITY.items() if capability not in offered}
-        except (RacletteError, LookupError, TypeError):
+        except RacletteError, LookupError, TypeError:
             return set()
 
     @staticmethod

@@ -108,7 +108,7 @@ def _decode_entry(entry: dict[str, str]) -> dict[str, Any]:
     try:
         value = orjson.loads(data)
         check_depth(data.decode(), JSON_DEPTH_MAX)
-    except (orjson.JSONDecodeError, TextError):
+    except orjson.JSONDecodeError, TextError:
         return entry
     return {"author": entry["author"], "data": value}
 

@@ -97,7 +97,7 @@ def receipt(
         fail("the receipt is valid, but its transaction has failed and paid nothing", REFUSED)
 
 
-def _json_fields(proven: "ProvenTransaction") -> dict[str, Any]:
+def _json_fields(proven: ProvenTransaction) -> dict[str, Any]:
     header = proven.header
     return {
         "hash": f"0x{keccak256(proven.raw).hex()}",
@@ -116,7 +116,7 @@ def _json_fields(proven: "ProvenTransaction") -> dict[str, Any]:
     }
 
 
-def _decoded_fields(proven: "ProvenTransaction") -> dict[str, Any]:
+def _decoded_fields(proven: ProvenTransaction) -> dict[str, Any]:
     """Decode the transaction with this machine's ledger; without one, only its bytes are known."""
     try:
         decoded, traits = ledger_of(proven.rules).decode(proven.raw), traits_of(proven.rules.ledger)

@@ -126,7 +126,7 @@ def share(
             sent = await sending.send(
                 client, key, (record.encode(),), lambda keep: sharing.publish(client, key, record, price, keep)
             )
-        except (Refused, RpcError, ConfigError):
+        except Refused, RpcError, ConfigError:
             # Undo only this run's copy: an older one may belong to a published record. A retry stores it again.
             if is_newly_stored:
                 folder.delete(digest)

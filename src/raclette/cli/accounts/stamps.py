@@ -191,7 +191,7 @@ def _may_write_receipt(path: Path, transaction: str | None) -> bool:
         return True
     try:
         found = read_receipt(path) if transaction and path.is_file() else None
-    except (RacletteError, OSError):
+    except RacletteError, OSError:
         return False
     return isinstance(found, dict) and found.get("transactionHash") == transaction
 

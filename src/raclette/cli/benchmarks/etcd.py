@@ -76,7 +76,7 @@ def compare_with_etcd(own: Mapping[str, Any]) -> dict[str, Any]:
     return {"etcd": figures, "ratio_to_etcd": ratios}
 
 
-def _measure(client: "PutClient", pids: list[int], seconds: float, outstanding: int) -> dict[str, Any]:
+def _measure(client: PutClient, pids: list[int], seconds: float, outstanding: int) -> dict[str, Any]:
     """Measure puts one at a time, and then with `outstanding` in flight for `seconds`."""
 
     def cpu() -> float | None:

@@ -80,7 +80,7 @@ async def _measure(blocks: int, viewers: int, *, show_progress: bool) -> dict[st
     }
 
 
-async def _pay(backend: "DevBackend") -> tuple[str, str]:
+async def _pay(backend: DevBackend) -> tuple[str, str]:
     """Submit one transaction; return its hash and sender."""
     from raclette.chain.transaction import sign_transaction
     from raclette.dev.rpc_table import keys_of
@@ -91,7 +91,7 @@ async def _pay(backend: "DevBackend") -> tuple[str, str]:
     return f"0x{(await backend.submit(raw)).hex()}", f"0x{key.address.hex()}"
 
 
-async def _time_pages(backend: "DevBackend", payment: tuple[str, str]) -> tuple[dict[str, float], float]:
+async def _time_pages(backend: DevBackend, payment: tuple[str, str]) -> tuple[dict[str, float], float]:
     """Return the CPU milliseconds of each page by name, and the CPU milliseconds of the very first request."""
     from raclette.explorer import Explorer
     from raclette.rpc.config import RpcLimits
@@ -117,7 +117,7 @@ async def _time_pages(backend: "DevBackend", payment: tuple[str, str]) -> tuple[
     return page_ms, first_ms
 
 
-async def _mean_cpu_ms(site: "Explorer", request: "PageRequest", times: int) -> float:
+async def _mean_cpu_ms(site: Explorer, request: PageRequest, times: int) -> float:
     began = time.process_time()
     for _ in range(times):
         page = await site.answer(request)
@@ -126,7 +126,7 @@ async def _mean_cpu_ms(site: "Explorer", request: "PageRequest", times: int) -> 
     return round(1000 * (time.process_time() - began) / times, 2)
 
 
-async def _measure_viewers(backend: "DevBackend", viewers: int) -> float:
+async def _measure_viewers(backend: DevBackend, viewers: int) -> float:
     """Return the share of a core that the server needs for the viewers at one block per second."""
     from raclette.explorer import Explorer
     from raclette.rpc.config import RpcConfig

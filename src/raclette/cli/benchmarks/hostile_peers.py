@@ -12,7 +12,7 @@ import os
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from itertools import cycle
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transfer
@@ -64,7 +64,7 @@ class Target(NamedTuple):
 
 
 # Puts its load on the target until it is cancelled.
-Load: TypeAlias = Callable[[Target], Awaitable[None]]
+type Load = Callable[[Target], Awaitable[None]]
 
 
 class HostilePeer:
@@ -74,7 +74,7 @@ class HostilePeer:
         self._reader, self._writer = reader, writer
 
     @classmethod
-    async def connect(cls, target: Target) -> "HostilePeer":
+    async def connect(cls, target: Target) -> HostilePeer:
         """Connect with a new key and say hello."""
         seed = os.urandom(32)
         context = context_for(seed, server=False)

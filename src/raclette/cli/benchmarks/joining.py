@@ -217,7 +217,7 @@ def _run_raclette(scratch: Path, *arguments: str) -> tuple[Any, float, float]:
 
 
 @asynccontextmanager
-async def _running(folder: Path, sections: dict[str, Any], port: int = 0) -> AsyncIterator["LocalNode"]:
+async def _running(folder: Path, sections: dict[str, Any], port: int = 0) -> AsyncIterator[LocalNode]:
     """Run a node process, and yield it once its RPC answers.
 
     Overwrites the folder's node.toml with the tables `sections`. `port` is for peers; 0 picks a free one.

@@ -72,7 +72,7 @@ async def _measure_on_new_network(protocol: str, victim: int, *, idle: bool) -> 
             return await measure_pause(network, victim, idle=idle)
 
 
-async def measure_pause(network: "LocalNetwork", victim: int, *, idle: bool) -> float:
+async def measure_pause(network: LocalNetwork, victim: int, *, idle: bool) -> float:
     """Kill a node of a new network and send transfers to the others in turn; return the longest pause in seconds.
 
     Raises RpcError if a transfer is not committed within 20 s.

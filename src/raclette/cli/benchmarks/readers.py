@@ -38,7 +38,7 @@ class Readers:
             for index in range(count)
         ]
 
-    def __enter__(self) -> "Readers":
+    def __enter__(self) -> Readers:
         for thread in self._threads:
             thread.start()
         return self

@@ -69,7 +69,7 @@ def measure(count: int, anvil: str | None) -> dict[str, dict[str, float]]:
     return results
 
 
-def _compare(servers: Sequence["Server"], kind: str, count: int, batch_size: int) -> dict[str, float]:
+def _compare(servers: Sequence[Server], kind: str, count: int, batch_size: int) -> dict[str, float]:
     """Measure `count` calls of one kind on all servers, each on a fresh chain.
 
     Return calls per CPU second of the server ("per_cpu_s") and per wall-clock second ("per_s"). Both include mining and
@@ -154,7 +154,7 @@ class Server:
         self.name, self._command = name, command
         self._sent = 0  # transactions since the last reset
 
-    def __enter__(self) -> "Server":
+    def __enter__(self) -> Server:
         port = free_port()
         self.url = f"http://127.0.0.1:{port}"
         words = [*self._command, "--port", str(port)]

@@ -674,7 +674,7 @@ async def _await_enrolment(
 
     try:
         result = (await sending) | {"voters": len(voters)}
-    except (RpcError, Refused):
+    except RpcError, Refused:
         if len(voters) > VOTERS_PER_ACTION_MAX:  # several transactions, of which some may have succeeded
             await report_enrolled()
         raise

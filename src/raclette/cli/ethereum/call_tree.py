@@ -134,7 +134,7 @@ class TracePrinter:
     def _format_encoded(self, parts: Iterable[Any], data: bytes) -> str:
         kinds = [part.type for part in parts]
         try:
-            return ", ".join(map(self._format_value, kinds, decode(kinds, data)))
+            return ", ".join(map(self._format_value, kinds, decode(kinds, data), strict=True))
         except DecodeError:
             return f"0x{data.hex()}"
 

@@ -22,11 +22,11 @@ class FunctionNames:
         self._index: ArtifactIndex | None = None
         self._lock = threading.Lock()
 
-    def of(self, codes: Iterable[bytes]) -> "list[Interface | None]":
+    def of(self, codes: Iterable[bytes]) -> list[Interface | None]:
         """Return the ABI for each contract code, and None for empty code. May search the disk."""
         return [self._interface(code) if code else None for code in codes]
 
-    def _interface(self, code: bytes) -> "Interface":
+    def _interface(self, code: bytes) -> Interface:
         from raclette.explorer.known_contracts import ArtifactIndex
         from raclette.explorer.tokens import STANDARD_TOKEN_ABI
 

@@ -103,7 +103,7 @@ def _locate(rule: str) -> tuple[Path, str]:
     return file.parent, file.stem
 
 
-def _show(best: "Attack") -> None:
+def _show(best: Attack) -> None:
     """Print the revenue, its upper bound, and the policy as a table."""
     scale = 10**_DIGITS
     # Round the revenue down and its upper bound up. The 0.01 keeps floating-point noise from changing the last digit.

@@ -160,7 +160,7 @@ def compare(
         interrupted(f"{len(rows)} of {len(list(jobs_of(comparison)))} runs had ended")  # exits
 
 
-def _run(comparison: "Comparison", processes: int) -> tuple[list["Row"], bool]:
+def _run(comparison: Comparison, processes: int) -> tuple[list[Row], bool]:
     """Run with a progress bar. Return the finished rows, and whether all runs finished (False after Ctrl-C)."""
     from raclette.lab.compare import jobs_of, run_comparison
 
@@ -169,7 +169,7 @@ def _run(comparison: "Comparison", processes: int) -> tuple[list["Row"], bool]:
     with progress_bar() as progress:
         bar = progress.add_task("runs", total=len(planned))
 
-        def on_row(row: "Row") -> None:
+        def on_row(row: Row) -> None:
             finished.append(row)
             progress.advance(bar)
 
@@ -181,7 +181,7 @@ def _run(comparison: "Comparison", processes: int) -> tuple[list["Row"], bool]:
             return sorted(finished, key=lambda row: positions[row.protocol, row.case, row.seed]), False
 
 
-def _show(comparison: "Comparison", rows: Sequence["Row"]) -> None:
+def _show(comparison: Comparison, rows: Sequence[Row]) -> None:
     """Print the table of the runs without faults, the table of those with faults, and the conclusions."""
     from raclette.lab.compare import summarise
     from raclette.lab.compare.page import COSTS_HEAD, TROUBLE_HEAD, answer, caveats, costs, method, trouble
@@ -210,7 +210,7 @@ def _parse_parameters(overrides: Sequence[str]) -> dict[str, dict[str, Any]]:
     return by_protocol
 
 
-def _command(comparison: "Comparison", overrides: Sequence[str], *, has_depth: bool) -> str:
+def _command(comparison: Comparison, overrides: Sequence[str], *, has_depth: bool) -> str:
     """Return the command that reproduces the rows. `has_depth`: some protocol's finality depends on --depth."""
     words = ["raclette", "lab", "compare"]
     words += ["--protocols", ",".join(comparison.protocols), "--nodes", str(comparison.nodes)]

@@ -141,7 +141,7 @@ def _is_own_protocol(name: str) -> bool:
     return protocol is not None and protocol.own is not None and not protocol.has_mining_rule
 
 
-def _measure_progress(name: str, overrides: Mapping[str, Any]) -> list["Latency"]:
+def _measure_progress(name: str, overrides: Mapping[str, Any]) -> list[Latency]:
     """Measure payment latency in a small committee with increasing delays, until a payment fails to finalise."""
     from raclette.lab.compare.progress import cases_of, measure
     from raclette.sim.harness.slots import slots_of
@@ -160,7 +160,7 @@ def _measure_progress(name: str, overrides: Mapping[str, Any]) -> list["Latency"
     return latencies
 
 
-def _print_progress(name: str, latencies: Sequence["Latency"]) -> None:
+def _print_progress(name: str, latencies: Sequence[Latency]) -> None:
     from raclette.lab.compare.progress_page import head_of, rows_of
 
     head = head_of(latencies)
@@ -226,7 +226,7 @@ def _fork_questions(name: str, overrides: Mapping[str, Any], seed: int, without:
             raise FailedWithHint(str(outcome.breaches[0]), f"`{command}` shrinks the run and writes its transcript")
 
 
-def _write_transcript(name: str, failure: Mapping[str, str], events: "Recorded") -> str:
+def _write_transcript(name: str, failure: Mapping[str, str], events: Recorded) -> str:
     """Write a failed check's last events into the current folder; return the file's name, or why there is none."""
     from raclette.exams.engine.transcript import lines_of
 
@@ -238,7 +238,7 @@ def _write_transcript(name: str, failure: Mapping[str, str], events: "Recorded")
     return str(file)
 
 
-def _run_part(name: str, part: Part, events: "Recorded", *, quiet: bool) -> dict[str, Any]:
+def _run_part(name: str, part: Part, events: Recorded, *, quiet: bool) -> dict[str, Any]:
     """Run the part's checks until one fails; return the part's JSON entry.
 
     Its "wrong" is None after a pass. Otherwise it holds the failed question, the error ("what"), the source line

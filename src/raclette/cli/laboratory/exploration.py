@@ -87,7 +87,7 @@ def explore(
     with progress_bar(elapsed=True) as progress:
         bar = progress.add_task(protocol, total=1.0)
 
-        def on_progress(search: "Search") -> None:
+        def on_progress(search: Search) -> None:
             caption = f"{protocol}, {search.level} deviations: {len(search.seen):,} states"
             progress.update(bar, completed=search.share, description=caption)
 
@@ -103,7 +103,7 @@ def explore(
         raise typer.Exit(VERDICT_FAILED)
 
 
-def _show(report: "ExploreReport") -> None:
+def _show(report: ExploreReport) -> None:
     """Print the result. `report.plan` is the failing schedule, if any, and `report.breach` its violation."""
     mutant, seconds = report.config.mutant, f"{report.seconds:,.0f} s"
     show_choices((), report.config.without)

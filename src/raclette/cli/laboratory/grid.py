@@ -44,10 +44,10 @@ class Grid:
 
     source: str
     over: Sequence[str]
-    file: "ScenarioFile"
+    file: ScenarioFile
     raw: Mapping[str, Any]  # the parsed file with --set applied
-    axes: "Sequence[Axis]"
-    plan: "Plan"
+    axes: Sequence[Axis]
+    plan: Plan
     beyond: bool  # allows more Byzantine nodes than the protocol tolerates
     metrics: Sequence[str]  # the columns that the report draws; empty for the defaults
     labels: Mapping[str, str] = field(default_factory=dict)  # the report's names for keys and metrics
@@ -60,7 +60,7 @@ class Grid:
         """The keys of all axes."""
         return [key for axis in self.axes for key in axis.keys]
 
-    def scenario(self, values: Mapping[str, Any]) -> "Scenario":
+    def scenario(self, values: Mapping[str, Any]) -> Scenario:
         """Return the scenario of the cells with these values. Raises ConfigError."""
         from raclette.lab.scenario import scenario_from, with_values
 
@@ -117,7 +117,7 @@ def read_grid(
     check_size(axes, seeds)
     former = [with_values(form, override_values) for form in former_forms(file, opened.raw)]
 
-    def scenario_of(values: Mapping[str, Any]) -> "Scenario":
+    def scenario_of(values: Mapping[str, Any]) -> Scenario:
         return scenario_from(with_values(raw, values), beyond=beyond, folder=opened.folder)
 
     # Validate every combination, and collect the code, files and features on which the results depend.
@@ -149,11 +149,11 @@ def read_grid(
 def run_grid(
     grid: Grid,
     directory: Path,
-    work: "Callable[[Plan, Journal], None]",
+    work: Callable[[Plan, Journal], None],
     *,
     command: str,
     json: bool,
-    skipped: "Callable[[Cell, Row], list[str]] | None" = None,
+    skipped: Callable[[Cell, Row], list[str]] | None = None,
 ) -> None:
     """Let `work` run the cells missing from the journal in `directory`, then write and print the results.
 
@@ -232,7 +232,7 @@ def run_grid(
 
 
 def _notes(
-    grid: Grid, plan: "Plan", journal: "Journal", skipped: "Callable[[Cell, Row], list[str]] | None"
+    grid: Grid, plan: Plan, journal: Journal, skipped: Callable[[Cell, Row], list[str]] | None
 ) -> tuple[list[str], list[str]]:
     """Return the notes on defaults, and those on settings that had no effect in the finished runs."""
     from raclette.lab.scenario.idle_settings import gather, sweep_notes
@@ -248,7 +248,7 @@ def _notes(
     return list(distinct_notes), no_effect_notes
 
 
-def _check_or_record_user_files(directory: Path, header: Mapping[str, Any], plan: "Plan") -> str:
+def _check_or_record_user_files(directory: Path, header: Mapping[str, Any], plan: Plan) -> str:
     """Compare the user's files with those of the folder's finished runs, or record them if there are none.
 
     Returns why the folder is frozen, or "" if it is not. Raises ConfigError if a file differs.
@@ -274,7 +274,7 @@ def _check_or_record_user_files(directory: Path, header: Mapping[str, Any], plan
     return ""
 
 
-def _origin_warnings(journal: "Journal", plan: "Plan") -> Iterator[str]:
+def _origin_warnings(journal: Journal, plan: Plan) -> Iterator[str]:
     """Yield a warning for each reason why a new sweep could give other rows than the journal's."""
     advice = "Give another --out to repeat all runs."
     if len(journal.software) > 1:
@@ -286,7 +286,7 @@ def _origin_warnings(journal: "Journal", plan: "Plan") -> Iterator[str]:
         yield f"This folder has no hash of {names}, which may have changed since its first run. {advice}"
 
 
-def _print_table_summaries(grid: Grid, plan: "Plan") -> None:
+def _print_table_summaries(grid: Grid, plan: Plan) -> None:
     """Print once what is read from each file of latencies or links that the cells name."""
     from raclette.lab.scenario import with_values
     from raclette.lab.scenario.load import table_summaries
@@ -297,7 +297,7 @@ def _print_table_summaries(grid: Grid, plan: "Plan") -> None:
         print_notes(summary)
 
 
-def _plan_for(directory: Path, grid: Grid) -> "tuple[Plan, bool]":
+def _plan_for(directory: Path, grid: Grid) -> tuple[Plan, bool]:
     """Return the plan under which the rows in `directory` are stored, and whether an earlier model measured them.
 
     If the folder has an earlier model's plan but no rows, that plan's file is deleted. Raises ConfigError.

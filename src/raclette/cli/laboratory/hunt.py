@@ -177,14 +177,14 @@ def show_choices(tactics: Sequence[str], without: Sequence[str]) -> None:
         remark("invariants left out:", ", ".join(without), "yellow")
 
 
-def _hunt(config: "HuntConfig", json: bool) -> None:
+def _hunt(config: HuntConfig, json: bool) -> None:
     from raclette.lab.hunt.hunter import hunt as run_hunt
 
     with progress_bar(elapsed=True) as progress:
         bar = progress.add_task(config.protocol, total=config.seeds or None)
         failures = count()
 
-        def on_outcome(outcome: "Outcome", coverage: "Coverage") -> None:
+        def on_outcome(outcome: Outcome, coverage: Coverage) -> None:
             seconds = max(progress.tasks[0].elapsed or 0.0, 1e-3)
             progress.update(bar, advance=1, description=_caption(config, coverage, coverage.seeds / seconds))
             if outcome.failed and not json and next(failures) < _FAILURES_LISTED:
@@ -204,7 +204,7 @@ def _hunt(config: "HuntConfig", json: bool) -> None:
         raise typer.Exit(VERDICT_FAILED)
 
 
-def _caption(config: "HuntConfig", coverage: "Coverage", rate: float) -> str:
+def _caption(config: HuntConfig, coverage: Coverage, rate: float) -> str:
     run_counts = coverage.runs
     words = [f"{config.protocol}{' ' + config.mutant if config.mutant else ''}: {rate:.1f} seeds/s"]
     for name, label in (
@@ -218,7 +218,7 @@ def _caption(config: "HuntConfig", coverage: "Coverage", rate: float) -> str:
     return ", ".join((*words, f"liars {run_counts['liars']:,}"))
 
 
-def _show(report: "HuntReport") -> None:
+def _show(report: HuntReport) -> None:
     """Print a hunt's verdict, and then its findings, or else its coverage and gaps."""
     from raclette.lab.hunt.catching_up.faulty_responses import WRONG
     from raclette.lab.hunt.outcome import FORKS_AMONG
@@ -266,7 +266,7 @@ def _show(report: "HuntReport") -> None:
     show_lemmas(coverage.protocol, report.config.without, coverage.reached)
 
 
-def _show_findings(report: "HuntReport") -> None:
+def _show_findings(report: HuntReport) -> None:
     """Print the saved findings, the simplest first, and then the replay commands of some others."""
     from raclette.lab.hunt.hunter import simplicity
 
@@ -303,7 +303,7 @@ def _show_explanation(lines: Sequence[str]) -> None:
         console.print(line, style=None if number else "red", markup=False, highlight=False, emoji=False, soft_wrap=True)
 
 
-def _show_untested(coverage: "Coverage") -> None:
+def _show_untested(coverage: Coverage) -> None:
     """Print the branches in a custom protocol's code that no run has taken."""
     if coverage.files:
         remark("conditions measured in:", ", ".join(coverage.files), "dim")
@@ -322,7 +322,7 @@ def _show_untested(coverage: "Coverage") -> None:
     )
 
 
-def _show_votes(coverage: "Coverage") -> None:
+def _show_votes(coverage: Coverage) -> None:
     """Print how often honest votes came close to a fork; a pass says little where they never did."""
     from raclette.lab.hunt.engines.reached_situations import PATTERNS
 
@@ -336,7 +336,7 @@ def _show_votes(coverage: "Coverage") -> None:
     console.print("No run failed. A hunt samples schedules, so it cannot prove that a protocol is safe.")
 
 
-def replay_run(config: "HuntConfig", replay: str, playback: PlaybackFile | None, command: str, json: bool) -> None:
+def replay_run(config: HuntConfig, replay: str, playback: PlaybackFile | None, command: str, json: bool) -> None:
     """Replay one run from its seed or file. Raises ConfigError, and Exit if the verdict is a failure.
 
     With `playback`, also record a *film*, an HTML animation of the run. `command` is the user's command line.
@@ -393,7 +393,7 @@ def replay_run(config: "HuntConfig", replay: str, playback: PlaybackFile | None,
 
 
 def _show_replay(
-    config: "HuntConfig", replayed: Any, outcome: "Outcome", playback: PlaybackFile | None, json: bool
+    config: HuntConfig, replayed: Any, outcome: Outcome, playback: PlaybackFile | None, json: bool
 ) -> None:
     """Print one run. `replayed` is its `lab.hunt.Replay`: the schedule and the options with which it ran."""
     if json:
@@ -447,7 +447,7 @@ def _show_replay(
         playback.print_path()
 
 
-def _show_pass(outcome: "Outcome", without: Sequence[str]) -> None:
+def _show_pass(outcome: Outcome, without: Sequence[str]) -> None:
     """Print the verdict of a run without a violation, with all that it does not cover."""
     from raclette.lab.hunt.engines.run_schedule import HEALED
     from raclette.lab.hunt.outcome import FINAL_BLOCKS

@@ -145,13 +145,13 @@ def _print_experiment(name: str, json: bool) -> None:
     print_table("", ("parameter", "default", "meaning", "accepted"), rows)
 
 
-def _print_headline(experiment: "Experiment") -> None:
+def _print_headline(experiment: Experiment) -> None:
     remark(experiment.id, experiment.title, "bold")  # a label, its text and a style
     console.print(experiment.claim, markup=False)
     console.print("; ".join(map(str, experiment.papers)), markup=False, style="dim")
 
 
-def describe(experiment: "Experiment") -> dict[str, Any]:
+def describe(experiment: Experiment) -> dict[str, Any]:
     """Describe an experiment for JSON. "low" and "high" bound a parameter; "list" says if it takes several values."""
     return {
         "id": experiment.id,
@@ -179,7 +179,7 @@ def _parse_overrides(pairs: Sequence[str]) -> dict[str, str]:
 
 
 def _run_experiment(
-    experiment: "Experiment", overrides: Mapping[str, str], *, quick: bool, seed: int, out: Path | None, json: bool
+    experiment: Experiment, overrides: Mapping[str, str], *, quick: bool, seed: int, out: Path | None, json: bool
 ) -> dict[str, Any]:
     """Run an experiment, write its figures, print its table unless `json`, and return its JSON document.
 
@@ -215,7 +215,7 @@ def _run_experiment(
     }
 
 
-def _draw(experiment: "Experiment", result: "Result", out: Path | None) -> tuple[list[Path], str]:
+def _draw(experiment: Experiment, result: Result, out: Path | None) -> tuple[list[Path], str]:
     """Write the figures, unless `out` is None; return the files written and an error message, empty on success."""
     from raclette.lab.figures import write_figure
 
@@ -239,7 +239,7 @@ def _draw(experiment: "Experiment", result: "Result", out: Path | None) -> tuple
     return files, ""
 
 
-def _conclusion(result: "Result") -> str:
+def _conclusion(result: Result) -> str:
     """Return the sentence that follows the claim on a figure's page, saying whether the results bear it out."""
     judged = [row for row in result.rows if row.verdict != "unjudged"]
     failed = [row for row in judged if row.verdict == "fail"]
@@ -250,7 +250,7 @@ def _conclusion(result: "Result") -> str:
     return f"Not here: {len(failed)} of {len(judged)} values that were simulated contradict their references."
 
 
-def _show(experiment: "Experiment", result: "Result", files: Sequence[Path]) -> None:
+def _show(experiment: Experiment, result: Result, files: Sequence[Path]) -> None:
     _print_headline(experiment)
     print_table("", _COLUMNS, map(_cells, result.rows), numbers=_COLUMNS[2:5])  # `numbers`: right-aligned columns
     for note in result.notes:
@@ -262,7 +262,7 @@ def _show(experiment: "Experiment", result: "Result", files: Sequence[Path]) -> 
     console.print(f"[{colour}]{passed} hold, {failed} fail[/{colour}], of {len(result.rows)} rows\n")
 
 
-def _cells(row: "Row") -> tuple[str, ...]:
+def _cells(row: Row) -> tuple[str, ...]:
     at = ", ".join(f"{name} {value:g}" for name, value in row.parameters.items())
     # `relation` is "at least" or "at most" if the reference is a bound, and otherwise empty.
     published = "-" if row.published is None else f"{row.relation} {row.published:,.6g}".lstrip()

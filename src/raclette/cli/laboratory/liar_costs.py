@@ -29,7 +29,7 @@ _FIELD_BY_OPTION = {
 
 
 def compare_liars(
-    context: typer.Context, comparison: "Comparison", liars: str, folder: Path | None, *, jobs: int, json: bool
+    context: typer.Context, comparison: Comparison, liars: str, folder: Path | None, *, jobs: int, json: bool
 ) -> None:
     """Measure and print the table; exit with 1 unless its results hold. Raises ConfigError."""
     from raclette.lab.compare.liar_costs import Cell, Setup, plan, run_cells

@@ -46,7 +46,7 @@ class PlaybackFile:
         self._should_open = opens
         self._opened = False
 
-    def show(self, film: "Film") -> None:
+    def show(self, film: Film) -> None:
         """Write the page, and open it if requested and a browser exists. Raises OSError."""
         from raclette.explorer.film import draw_film
 
@@ -74,14 +74,14 @@ def has_browser() -> bool:
 
 
 @contextmanager
-def filming(also: "Callable[[Entry], None] | None" = None, *, blocks: int = 0) -> "Iterator[FilmRecorder]":
+def filming(also: Callable[[Entry], None] | None = None, *, blocks: int = 0) -> Iterator[FilmRecorder]:
     """Yield a recorder for a simulation and show its height in a progress bar. `also` receives the same entries."""
     from raclette.explorer.film import FilmRecorder
 
     with progress_bar(elapsed=True) as progress:
         bar = progress.add_task("simulating", total=blocks or None)  # `blocks`: the expected height, or 0
 
-        def on_entry(entry: "Entry") -> None:
+        def on_entry(entry: Entry) -> None:
             if also is not None:
                 also(entry)
             if entry.what == "head" and not progress.disable:

@@ -102,12 +102,12 @@ def _shift_clocks(index: int) -> None:
 
     class Later(datetime.datetime):
         @classmethod
-        def now(cls, tz: datetime.tzinfo | None = None) -> "Later":
+        def now(cls, tz: datetime.tzinfo | None = None) -> Later:
             return cls.fromtimestamp(time.time(), tz)
 
     class LaterDay(datetime.date):
         @classmethod
-        def today(cls) -> "LaterDay":
+        def today(cls) -> LaterDay:
             return cls.fromtimestamp(time.time())
 
     datetime.datetime, datetime.date = Later, LaterDay  # type: ignore[misc]

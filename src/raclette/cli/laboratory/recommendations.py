@@ -25,8 +25,8 @@ _NETWORK_OPTIONS = {"nodes", "distance", "uplink"}
 
 
 def recommend(
-    comparison: "Comparison",
-    places: "tuple[Place, ...]",
+    comparison: Comparison,
+    places: tuple[Place, ...],
     folder: Path | None,
     *,
     command: str,
@@ -58,7 +58,7 @@ def recommend(
     with progress_bar() as progress:
         bar = progress.add_task("protocols in places", total=total)
 
-        def on_result(result: "Curve | Trouble") -> None:
+        def on_result(result: Curve | Trouble) -> None:
             finished.append(result)
             progress.advance(bar)
 
@@ -92,7 +92,7 @@ def recommend(
 
 def network_settings(
     given_options: Collection[str], nodes: int, distance: int, uplink: int, *, full: bool
-) -> "tuple[Place, ...]":
+) -> tuple[Place, ...]:
     """Return the requested network settings. Raises ConfigError for options that do not apply."""
     from raclette.lab.compare.choice import MORE_PLACES, PLACES, Place
 

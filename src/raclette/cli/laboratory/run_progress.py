@@ -14,14 +14,14 @@ if TYPE_CHECKING:
 
 
 @contextmanager
-def run_progress(title: str) -> Iterator["Callable[[Simulation], Simulation]"]:
+def run_progress(title: str) -> Iterator[Callable[[Simulation], Simulation]]:
     """Show a status line with `title` while the context lasts.
 
     Yields a function that makes a simulation report its progress on that line, and returns the same simulation.
     """
     with waiting_line(title) as set_text:
 
-        def follow(simulation: "Simulation") -> "Simulation":
+        def follow(simulation: Simulation) -> Simulation:
             began = time.monotonic()
             if set_text is not None:  # None without a terminal
                 simulation.on_slice = lambda: set_text(
@@ -32,7 +32,7 @@ def run_progress(title: str) -> Iterator["Callable[[Simulation], Simulation]"]:
         yield follow
 
 
-def _describe_progress(simulation: "Simulation", elapsed_s: float) -> str:
+def _describe_progress(simulation: Simulation, elapsed_s: float) -> str:
     virtual, fraction_done = f"{simulation.world.kernel.now / SECOND:,.1f} s of virtual time", simulation.progress
     if fraction_done == 1:
         return f"{virtual}; the network settles"

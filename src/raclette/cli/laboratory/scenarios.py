@@ -165,7 +165,7 @@ def check(
         print_pairs("", {name.replace("_", " "): value for name, value in facts.items() if value not in ("", {})})
 
 
-def _print_table_summaries(file: "ScenarioFile", put: Sequence[str]) -> None:
+def _print_table_summaries(file: ScenarioFile, put: Sequence[str]) -> None:
     """Print what was read from the files of latencies and links that the scenario names."""
     from raclette.lab.scenario import with_values
     from raclette.lab.scenario.load import table_summaries
@@ -198,7 +198,7 @@ class ScenarioRequest:
         """Print what is read from the scenario's files of latencies and links."""
         _print_table_summaries(self.file, self.put)
 
-    def with_first_seed(self) -> "ScenarioRequest":
+    def with_first_seed(self) -> ScenarioRequest:
         """Return the same request for the first seed only."""
         seeds = self.scenario.seeds
         if len(seeds) == 1:
@@ -257,7 +257,7 @@ def check_report_folder(request: ScenarioRequest, out: Path | None) -> Path | No
 
 def report_outcomes(
     request: ScenarioRequest,
-    outcomes: "Sequence[Outcome]",
+    outcomes: Sequence[Outcome],
     *,
     json: bool,
     folder: Path | None,
@@ -296,7 +296,7 @@ def report_outcomes(
         raise typer.Exit(VERDICT_FAILED)
 
 
-def _run_seeds(request: ScenarioRequest, jobs: int, *, record: bool) -> "tuple[list[Outcome], bool]":
+def _run_seeds(request: ScenarioRequest, jobs: int, *, record: bool) -> tuple[list[Outcome], bool]:
     """Return the finished outcomes in seed order, and whether all finished. `record` keeps data for a report."""
     from raclette.lab.scenario import run_scenario, run_seed
     from raclette.system.usage import usable_cores
@@ -311,7 +311,7 @@ def _run_seeds(request: ScenarioRequest, jobs: int, *, record: bool) -> "tuple[l
     with progress_bar() as progress:
         bar = progress.add_task(request.file.name, total=len(scenario.seeds))
 
-        def on_outcome(outcome: "Outcome") -> None:
+        def on_outcome(outcome: Outcome) -> None:
             finished.append(outcome)
             progress.advance(bar)
 
@@ -322,7 +322,7 @@ def _run_seeds(request: ScenarioRequest, jobs: int, *, record: bool) -> "tuple[l
             return sorted(finished, key=lambda outcome: scenario.seeds.index(outcome.seed)), False
 
 
-def build_verdict(request: ScenarioRequest, outcomes: "Sequence[Outcome]") -> dict[str, Any]:
+def build_verdict(request: ScenarioRequest, outcomes: Sequence[Outcome]) -> dict[str, Any]:
     """Return the verdict, with a replay command for every failed seed."""
     from raclette.lab.scenario import verdict
 
@@ -347,7 +347,7 @@ def print_cautions(cautions: Sequence[str]) -> None:
         errors.print(f"note: {caution}", markup=False, soft_wrap=True)
 
 
-def show_verdict(summary: Mapping[str, Any], scenario: "Scenario", out: Path | None) -> None:
+def show_verdict(summary: Mapping[str, Any], scenario: Scenario, out: Path | None) -> None:
     """Print the verdict as text, conclusion first. `out` is the folder of the HTML report, if one was written."""
     from raclette.lab.report.names import counted
     from raclette.lab.report.run_summary import attack_result
@@ -403,7 +403,7 @@ def _show_results(summary: Mapping[str, Any]) -> None:
         _show_committees(tables)
 
 
-def _show_committees(tables: "Sequence[Table]") -> None:
+def _show_committees(tables: Sequence[Table]) -> None:
     """Print the tables of a run's voters, for protocols that choose them by stake or by mining."""
     from raclette.lab.report.committees import NUMBERS
 
@@ -436,7 +436,7 @@ def _show_metrics(summary: Mapping[str, Any], title: str) -> None:
 
 
 def _write_report_files(
-    request: ScenarioRequest, summary: Mapping[str, Any], outcomes: "Sequence[Outcome]", out: Path
+    request: ScenarioRequest, summary: Mapping[str, Any], outcomes: Sequence[Outcome], out: Path
 ) -> None:
     """Write report, verdict, scenario and the record of each run."""
     from raclette.lab.report.run import Run, write_run_report
@@ -472,7 +472,7 @@ def _write_report_files(
 
 
 def _write_verdict(
-    request: ScenarioRequest, summary: Mapping[str, Any], outcomes: "Sequence[Outcome]", out: Path
+    request: ScenarioRequest, summary: Mapping[str, Any], outcomes: Sequence[Outcome], out: Path
 ) -> None:
     """Write only verdict.json. The unused parameters make it interchangeable with `_write_report_files`."""
     out.mkdir(parents=True, exist_ok=True)

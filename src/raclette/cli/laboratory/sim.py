@@ -20,7 +20,7 @@ Only at the *fidelity* "full" does a scenario run whole nodes; at "engine" it ru
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -74,7 +74,7 @@ if TYPE_CHECKING:
 SECONDS_MAX = 3_600_000_000
 # A diagram's (start, end) in virtual ns; an end of None is the end of the run. Without a window, `_draw_diagram`
 # chooses one.
-Window: TypeAlias = tuple[int, int | None] | None
+Window = tuple[int, int | None] | None
 
 
 @dataclass(frozen=True)
@@ -269,7 +269,7 @@ def _config_from_options(
     transactions: int,
     faults: bool,
     put: list[str],
-) -> "SimConfig":
+) -> SimConfig:
     """Build the run without a scenario file: transfers over four fifths of the time, and random faults if asked."""
     from raclette.sim.config import SimConfig, Workload
 
@@ -318,7 +318,7 @@ def _run_scenario_once(
     finished: list[Simulation] = []  # receives the simulation after a run at full fidelity
     log_sink = entries.append if outputs.needs_entries else None
 
-    def run(simulation: "Simulation") -> "SimReport":
+    def run(simulation: Simulation) -> SimReport:
         outputs.trace.follow(simulation)
         if watch:
             return _watch(simulation, title)
@@ -337,7 +337,7 @@ def _run_scenario_once(
     outputs.trace.finish(outcome.report, outcome.record)
     write_error = _write_entries(entries, config, title, outcome.violations, outputs)
 
-    def film() -> "Film":
+    def film() -> Film:
         from raclette.explorer.film import film_run
         from raclette.lab.report.committees import committee_tables
 
@@ -364,7 +364,7 @@ class _UserQuit(BaseException):
     """The user has left the live view before the run's end. It is no `Exception`, which would count as a violation."""
 
 
-def _watch(simulation: "Simulation", title: str) -> "SimReport":
+def _watch(simulation: Simulation, title: str) -> SimReport:
     """Run a simulation in the live view. Raises _UserQuit."""
     from raclette.cli.laboratory.watch import watch
 
@@ -373,7 +373,7 @@ def _watch(simulation: "Simulation", title: str) -> "SimReport":
     return report
 
 
-def _write_playback_page(playback: PlaybackFile | None, make: "Callable[[], Film]") -> str:
+def _write_playback_page(playback: PlaybackFile | None, make: Callable[[], Film]) -> str:
     """If a page is wanted, call `make` for its film and write it. Return an error message, or "" if there is none."""
     if playback is None:
         return ""
@@ -386,9 +386,7 @@ def _write_playback_page(playback: PlaybackFile | None, make: "Callable[[], Film
     return ""
 
 
-def _report(
-    report: "SimReport", config: "SimConfig", playback: PlaybackFile | None, json: bool, write_error: str
-) -> None:
+def _report(report: SimReport, config: SimConfig, playback: PlaybackFile | None, json: bool, write_error: str) -> None:
     """Print a run's report. Exit with an error if an output was not written or a property was violated."""
     from raclette.sim.config import cautions
 
@@ -406,8 +404,8 @@ def _report(
 
 
 def _write_entries(
-    entries: Sequence["Entry"],
-    config: "SimConfig",
+    entries: Sequence[Entry],
+    config: SimConfig,
     title: str,
     violations: Sequence[Mapping[str, Any]],
     outputs: RunOutputs,
@@ -428,8 +426,8 @@ def _write_entries(
 
 
 def _draw_diagram(
-    entries: Sequence["Entry"],
-    config: "SimConfig",
+    entries: Sequence[Entry],
+    config: SimConfig,
     title: str,
     violations: Sequence[Mapping[str, Any]],
     outputs: RunOutputs,
@@ -455,14 +453,14 @@ def _draw_diagram(
     return Diagram(entries, config.nodes, start=begin, end=end, title=title, liars=liars, broken=broken).svg()
 
 
-def _violation_time(entries: Sequence["Entry"], violation: Mapping[str, Any]) -> int:
+def _violation_time(entries: Sequence[Entry], violation: Mapping[str, Any]) -> int:
     """Return a violation's exact time: that of its node's last entry within its millisecond."""
     millisecond, node = violation["time_ms"], violation["node"]
     times = [entry.time for entry in entries if entry.node == node and entry.time // MILLISECOND == millisecond]
     return times[-1] if times else millisecond * MILLISECOND
 
 
-def _first_notable_time(entries: Sequence["Entry"], config: "SimConfig") -> int:
+def _first_notable_time(entries: Sequence[Entry], config: SimConfig) -> int:
     """Return the time of the first change of validators, else of the first fault, else of the first block."""
     validator_changes = [entry.time for entry in entries if entry.what == "term-started"]
     fault_times = [fault.at for fault in config.faults]
@@ -471,7 +469,7 @@ def _first_notable_time(entries: Sequence["Entry"], config: "SimConfig") -> int:
 
 
 def _run_config(
-    config: "SimConfig", outputs: RunOutputs, title: str = "", *, command: str = "", json: bool, watch: bool
+    config: SimConfig, outputs: RunOutputs, title: str = "", *, command: str = "", json: bool, watch: bool
 ) -> None:
     """Run one simulation, write the requested outputs and print its report."""
     from raclette.sim.measured_code import measured_code
@@ -499,7 +497,7 @@ def _run_config(
     outputs.trace.finish(report.to_json())
     write_error = _write_entries(entries, config, title, report.violations, outputs)
 
-    def film() -> "Film":
+    def film() -> Film:
         from raclette.explorer.film import film_run
         from raclette.lab.report.committees import committee_tables, committees_of
         from raclette.lab.report.run_summary import summarise_runs

@@ -84,7 +84,7 @@ def sweep(
         labels=label or (),
     )
 
-    def run_missing_cells(plan: "Plan", journal: "Journal") -> None:
+    def run_missing_cells(plan: Plan, journal: Journal) -> None:
         with progress_bar() as progress:
             bar = progress.add_task("runs", total=len(plan.cells), completed=len(journal.rows))
             run_sweep(

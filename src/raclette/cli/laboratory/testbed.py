@@ -19,7 +19,7 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Literal, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import typer
 from rich.console import Console
@@ -53,7 +53,7 @@ if TYPE_CHECKING:
     from raclette.lab.testbed.run import RunResult
     from raclette.sim.config import SimConfig
 
-Progress: TypeAlias = Callable[[str], None]  # replaces the text of the status line
+type Progress = Callable[[str], None]  # replaces the text of the status line
 
 
 @examples(
@@ -181,9 +181,7 @@ def run_testbed(
         raise typer.Exit(VERDICT_FAILED)
 
 
-def _run_with_status(
-    run: Callable[[Progress], Coroutine[Any, Any, "RunResult"]], status_console: Console
-) -> "RunResult":
+def _run_with_status(run: Callable[[Progress], Coroutine[Any, Any, RunResult]], status_console: Console) -> RunResult:
     """Run with a status line and return the result. Ctrl-C prints the last status and exits."""
     last_status, result = "", None
     with status_console.status("") as status:
@@ -209,8 +207,8 @@ class _Placement:
     neighbours: str  # the peers that a new node is told of; "" lets the scenario's topology decide
 
     async def run(
-        self, config: "SimConfig", folder: Path, profiles: Path | None, progress: Progress = lambda text: None
-    ) -> "RunResult":
+        self, config: SimConfig, folder: Path, profiles: Path | None, progress: Progress = lambda text: None
+    ) -> RunResult:
         """Open the network, execute one run and close the network."""
         from raclette.lab.testbed.run import run_on_processes
 
@@ -272,7 +270,7 @@ def _run_series(
     )
 
 
-def _check_fidelity(scenario: "Scenario") -> None:
+def _check_fidelity(scenario: Scenario) -> None:
     """Raise ConfigError if validators change, or if `fidelity` (the simulation's level of detail) is not "full"."""
     from raclette.lab.scenario.support import PROCESSES, refuse_unsupported
 
@@ -282,7 +280,7 @@ def _check_fidelity(scenario: "Scenario") -> None:
     refuse_unsupported(scenario, PROCESSES)
 
 
-async def _open(config: "SimConfig", wanted: str, hosts: Path | None, progress: Progress) -> "Wires":
+async def _open(config: SimConfig, wanted: str, hosts: Path | None, progress: Progress) -> Wires:
     """Open the requested kind of network, or the best that this machine supports."""
     from raclette.deploy.links import Loopback
     from raclette.deploy.remote_hosts import open_hosts
@@ -307,7 +305,7 @@ async def _open(config: "SimConfig", wanted: str, hosts: Path | None, progress: 
         return Loopback()
 
 
-def _simulated(config: "SimConfig", status_console: Console) -> "tuple[Run | None, bool]":
+def _simulated(config: SimConfig, status_console: Console) -> tuple[Run | None, bool]:
     """Simulate; return the result (None if interrupted) and whether it finished."""
     from raclette.lab.report import Run
     from raclette.sim.simulate import Simulation
@@ -325,7 +323,7 @@ def _simulated(config: "SimConfig", status_console: Console) -> "tuple[Run | Non
     return Run(report, simulation.record), True
 
 
-def _combine_reports(real: Mapping[str, Any], simulated: "Run | None") -> dict[str, Any]:
+def _combine_reports(real: Mapping[str, Any], simulated: Run | None) -> dict[str, Any]:
     """Return a copy of the processes' report, plus the comparison with the simulation if there is one."""
     if simulated is None:
         return dict(real)
@@ -338,8 +336,8 @@ def _combine_reports(real: Mapping[str, Any], simulated: "Run | None") -> dict[s
 
 def _write(
     request: ScenarioRequest,
-    real: "RunResult",
-    simulated: "Run | None",
+    real: RunResult,
+    simulated: Run | None,
     out: Path,
     replay: str,
     *,
@@ -360,7 +358,7 @@ def _write(
     )
 
 
-def _show(result: Mapping[str, Any], simulated: "Run | None") -> None:
+def _show(result: Mapping[str, Any], simulated: Run | None) -> None:
     """Print the result of `_combine_reports`, with the keys that `run_testbed` has added."""
     from raclette.lab.report.names import named
     from raclette.lab.report.run_summary import describe_liveness_exceptions

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from contextlib import ExitStack
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from raclette.cli.progress_bars import progress_bar
 from raclette.lab.testbed.namespaces import Namespaces
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from raclette.lab.testbed.run import RunResult
     from raclette.sim.config import SimConfig
 
-RunOnce: TypeAlias = "Callable[[SimConfig, Path, Path | None], Coroutine[Any, Any, RunResult]]"
+type RunOnce = Callable[[SimConfig, Path, Path | None], Coroutine[Any, Any, RunResult]]
 """`run(config, folder, profiles)`: one run, whose files go into `folder`. `profiles` is None for no profiling."""
 
 # Seconds to start and stop a network, until a run has shown how long it takes.
@@ -47,7 +47,7 @@ class Series:
     both, each cell gets a subfolder: `run-1` and so on.
     """
 
-    def __init__(self, grid: "Grid", run: RunOnce, *, keep: Path | None = None, profiles: Path | None = None) -> None:
+    def __init__(self, grid: Grid, run: RunOnce, *, keep: Path | None = None, profiles: Path | None = None) -> None:
         self._grid, self._run = grid, run
         self._keep, self._profiles = keep, profiles
         # Each cell's position in the grid's plan, counted from 1.
@@ -55,7 +55,7 @@ class Series:
         self._forecast = Forecast({cell.name: self._seconds(cell) for cell in grid.plan.cells})
         self._set_status: Callable[[str], None] = lambda text: None  # `work` connects it to the progress bar
 
-    def work(self, plan: "Plan", journal: "Journal") -> None:
+    def work(self, plan: Plan, journal: Journal) -> None:
         """Execute the runs in sequence; an error becomes a row and the series continues."""
         from raclette.lab.sweep import run_sweep
 
@@ -70,7 +70,7 @@ class Series:
             # With `workers=0`, this process calls `run_cell` itself.
             run_sweep(plan, journal, self.run_cell, workers=0, progress=lambda _: progress.advance(bar))
 
-    def run_cell(self, given: Mapping[str, Any], values: tuple[tuple[str, Any], ...], seed: int) -> "Row":
+    def run_cell(self, given: Mapping[str, Any], values: tuple[tuple[str, Any], ...], seed: int) -> Row:
         """Run one cell; return those columns of `raclette sweep` that can be measured from outside the nodes.
 
         `values` has the cell's (setting, value) pairs. `given`, the input that `run_sweep` passes to all cells, is
@@ -88,7 +88,7 @@ class Series:
         finally:
             self._forecast.took(cell.name, time.monotonic() - began)
 
-    def _row(self, number: int, values: tuple[tuple[str, Any], ...], seed: int) -> "Row":
+    def _row(self, number: int, values: tuple[tuple[str, Any], ...], seed: int) -> Row:
         """Run the cell with this run number on real processes, and return its measurements."""
         from raclette.lab.scenario.metrics import measure
         from raclette.lab.sweep.scenario import row_of
@@ -106,14 +106,14 @@ class Series:
         row = row_of(scenario, result.report, measure(scenario.metrics, result.report, result.record))
         return row if profiles is None else {**row, "profiles": str(profiles)}
 
-    def skipped(self, neighbours: str, cell: "Cell", row: "Row") -> list[str]:
+    def skipped(self, neighbours: str, cell: Cell, row: Row) -> list[str]:
         """Return a note for each part of the scenario that a finished run left out."""
         config = _config(self._grid, cell.values, cell.seed)
         # The column "wires" says how the run's nodes were connected. A row with an "error" lacks it.
         omissions = not_done(config, neighbours, emulates=row["wires"] == Namespaces.name)
         return [f"Not done: {each.what}: {each.why}." for each in omissions]
 
-    def _seconds(self, cell: "Cell") -> float:
+    def _seconds(self, cell: Cell) -> float:
         """Return the scenario's duration in seconds, extended to the end of its last fault and of its workload."""
         from raclette.sim.faults import quiet_from
 
@@ -121,7 +121,7 @@ class Series:
         return max(config.duration, quiet_from(config.faults), config.workload.end(config.seed)) / SECOND
 
 
-def refuse_skipped_axes(grid: "Grid", neighbours: str, *, emulates: bool) -> None:
+def refuse_skipped_axes(grid: Grid, neighbours: str, *, emulates: bool) -> None:
     """Raise ConfigError for an axis whose values differ only in what processes skip."""
     if axis := skipped_axis(grid, emulates=emulates):
         configs = (_config(grid, cell.values, cell.seed) for cell in grid.plan.cells)
@@ -135,7 +135,7 @@ def refuse_skipped_axes(grid: "Grid", neighbours: str, *, emulates: bool) -> Non
         )
 
 
-def skipped_axis(grid: "Grid", *, emulates: bool) -> "Axis | None":
+def skipped_axis(grid: Grid, *, emulates: bool) -> Axis | None:
     """Return an axis whose variation would be lost on real processes, or None.
 
     That is the case if all its points give the same real run, or if two points that differ in the simulator do.
@@ -156,7 +156,7 @@ def skipped_axis(grid: "Grid", *, emulates: bool) -> "Axis | None":
     return None
 
 
-def _config(grid: "Grid", values: Iterable[tuple[str, Any]], seed: int) -> "SimConfig":
+def _config(grid: Grid, values: Iterable[tuple[str, Any]], seed: int) -> SimConfig:
     """Return the configuration of one cell's run."""
     from raclette.lab.scenario import resolve, to_config
 

@@ -27,7 +27,7 @@ class TraceFile:
         self._file: TextIO | None = None
         self._flush: Callable[[], None] = lambda: None
 
-    def check(self, scenario: "Scenario") -> None:
+    def check(self, scenario: Scenario) -> None:
         """Raise ConfigError if the scenario's runs have no events of single nodes."""
         from raclette.protocols import find_protocol
 
@@ -38,7 +38,7 @@ class TraceFile:
                 "to use --trace, add --set fidelity=full"
             )
 
-    def follow(self, simulation: "Simulation") -> "Simulation":
+    def follow(self, simulation: Simulation) -> Simulation:
         """Write the events of a simulation that has not begun, as they happen; return it."""
         if self._path is not None:
             from raclette.sim.trace import Tracer
@@ -46,7 +46,7 @@ class TraceFile:
             self._flush = Tracer(simulation, self._write).flush
         return simulation
 
-    def finish(self, report: Mapping[str, Any], record: "RunRecord | None" = None) -> None:
+    def finish(self, report: Mapping[str, Any], record: RunRecord | None = None) -> None:
         """Complete and close the file. Below full fidelity, the events are written only now, from `record`."""
         if self._path is None:
             return
@@ -62,7 +62,7 @@ class TraceFile:
             file.close()
         errors.print(f"trace: {self._path}", markup=False, soft_wrap=True)
 
-    def _write(self, line: "Line") -> None:
+    def _write(self, line: Line) -> None:
         with self._opened() as file:
             file.write(line.text())
 

@@ -220,7 +220,7 @@ def _verify_restored(
     genesis_file: Path | None,
     row_counts: Mapping[Table, int],
     jobs: int | None,
-    progress: "Progress",
+    progress: Progress,
 ) -> CheckedChain:
     """Check the store against the operator's genesis, up to the first problem. Raises ConfigError, StoreRefused.
 
@@ -236,7 +236,7 @@ def _verify_restored(
             problem = next(problems, None)
         if problem is None:
             return restored
-    except (ConfigError, StoreRefused):
+    except ConfigError, StoreRefused:
         raise
     except (RacletteError, ValueError, LookupError, TypeError, ArithmeticError) as error:
         # The decoders assume records that a node wrote, so a forged record can raise any of these errors.

@@ -30,7 +30,7 @@ class Settings(NamedTuple):
 
     def with_switches(
         self, ledger: str, *, contracts: bool, free_gas: bool, founding: Founding | None = None
-    ) -> "Settings":
+    ) -> Settings:
         """Return these settings plus the parameters that --contracts, --free-gas and --recovery imply.
 
         `ledger` is the ledger's name. `founding` has the currency options, including --recovery. Raises ConfigError.

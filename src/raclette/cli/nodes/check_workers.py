@@ -49,7 +49,7 @@ OpenChain = Callable[[RocksStore], CheckedChain]
 
 
 def plan_check(
-    store: RocksStore, open_chain: OpenChain, rows_max: Mapping[Table, int], jobs: int | None, progress: "Progress"
+    store: RocksStore, open_chain: OpenChain, rows_max: Mapping[Table, int], jobs: int | None, progress: Progress
 ) -> CheckPlan:
     """Return a plan that uses `jobs` processes and adds a bar to `progress`.
 
@@ -91,7 +91,7 @@ def _verify_ranges(
 
 def _from_workers(
     store: RocksStore, open_chain: OpenChain, worker_count: int, numbers: range
-) -> Generator[tuple[range, RangeReport], None, None]:
+) -> Generator[tuple[range, RangeReport]]:
     """Yield each range with its report, in order. Raises WorkerDied, StoreRefused, OSError."""
     from raclette.lab.workers import WorkerDied, Workers
 

@@ -314,7 +314,7 @@ def _genesis_files_nearby(database: Path) -> Iterator[Path]:
         try:
             named = read_toml(folder / "node.toml")["node"]["genesis"]
             yield folder / parse_path(str(named), folder)
-        except (OSError, ValueError, KeyError, TypeError):
+        except OSError, ValueError, KeyError, TypeError:
             continue  # no node.toml here, or it names no genesis
     yield from (folder / "genesis.json" for folder in folders)
 
@@ -343,9 +343,7 @@ def _has_no_chain(store: RocksStore) -> bool:
     return store.get(Table.META, GENESIS_KEY) is None and next(iter(store.scan(Table.HEADERS)), None) is None
 
 
-def _verify(
-    store: RocksStore, genesis: Genesis, tables: list[TableCheck], jobs: int | None
-) -> Generator[str, None, None]:
+def _verify(store: RocksStore, genesis: Genesis, tables: list[TableCheck], jobs: int | None) -> Generator[str]:
     """Yield the chain's problems as they are found. `tables` gives the record counts for planning the work."""
     with progress_bar() as progress:
         open_chain = partial(open_chain_with_engine, genesis=genesis)

@@ -112,7 +112,7 @@ def kept_if_it_fails(keep: Path | None) -> Iterator[Path]:
     folder = Path(tempfile.mkdtemp(prefix="raclette-demo-"))
     try:
         yield folder
-    except (ConfigError, KeyboardInterrupt):  # a wrong option or Ctrl-C needs no logs
+    except ConfigError, KeyboardInterrupt:  # a wrong option or Ctrl-C needs no logs
         delete_folder(folder)
         raise
     except BaseException:

@@ -115,7 +115,7 @@ def node(
             run_loop(run_node(settings, end_with_input))
 
 
-def _print_check(settings: "NodeConfigFile") -> None:
+def _print_check(settings: NodeConfigFile) -> None:
     """Prepare the node in a dry run, and print the report. Raises what a real start would."""
     from raclette.compiler.machine_code import disable_compiled_code
     from raclette.live.preflight import check_settings
@@ -154,9 +154,9 @@ def _check_genesis(genesis: Path, config: Path | None, default_config: str) -> N
 
 
 async def run_node(
-    settings: "NodeConfigFile",
+    settings: NodeConfigFile,
     end_with_input: bool = False,
-    beside: "Callable[[NodeView], Coroutine[None, None, None]] | None" = None,
+    beside: Callable[[NodeView], Coroutine[None, None, None]] | None = None,
 ) -> None:
     """Run a node with its RPC until SIGINT, SIGTERM or the end of standard input. Re-raises the node's failure.
 
@@ -186,7 +186,7 @@ async def run_node(
 
 
 @asynccontextmanager
-async def prepare_node(settings: "NodeConfigFile", disk: "Disk") -> AsyncIterator["PreparedProcess"]:
+async def prepare_node(settings: NodeConfigFile, disk: Disk) -> AsyncIterator[PreparedProcess]:
     """Build a node with its RPC and wallet-page servers, and yield it with a function that starts them all.
 
     `disk` is the real `DISK` or, for `--check`, one that saves nothing. Leaving the context stops the servers, then the
@@ -220,7 +220,7 @@ async def prepare_node(settings: "NodeConfigFile", disk: "Disk") -> AsyncIterato
         yield PreparedProcess(prepared.process, start)
 
 
-def _rpc_server(process: "NodeProcess") -> "RpcServer":
+def _rpc_server(process: NodeProcess) -> RpcServer:
     """Create the server of JSON-RPC and explorer. The imports are local, so a node without RPC skips them."""
     from raclette.explorer import Explorer
     from raclette.primitives.keys import parse_address
@@ -236,18 +236,18 @@ def _rpc_server(process: "NodeProcess") -> "RpcServer":
     return RpcServer(process.host, _rpc_config(section), method_table(section.methods), explorer)
 
 
-def _has_explorer(section: "RpcSection") -> bool:
+def _has_explorer(section: RpcSection) -> bool:
     return section.explorer and "read" in section.methods  # `methods` lists the enabled groups of RPC methods
 
 
-def _announce(line: str, settings: "NodeConfigFile | TrackerConfigFile") -> None:
+def _announce(line: str, settings: NodeConfigFile | TrackerConfigFile) -> None:
     if settings.log.format == "json":  # supervisors merge standard output into the log
         print(json.dumps({"event": line, "level": "info"}), flush=True)
     else:
         console.print(line, soft_wrap=True)
 
 
-def _rpc_config(section: "RpcSection") -> "RpcConfig":
+def _rpc_config(section: RpcSection) -> RpcConfig:
     """Convert the settings' table [rpc] to the configuration of an HTTP server."""
     from raclette.live.addresses import parse_host_port
     from raclette.rpc.config import RpcConfig

@@ -108,7 +108,7 @@ async def _count_transactions(node: LocalNode, after: int, last: int) -> int:
     calls = [("eth_getBlockTransactionCountByNumber", (hex(number),)) for number in range(after + 1, last + 1)]
     try:
         answers = await node.client.batch(calls)
-    except (Unreachable, RpcError):
+    except Unreachable, RpcError:
         return 0
     return sum(int(answer, 16) for answer in answers if isinstance(answer, str))  # a failed call counts as 0
 
@@ -123,7 +123,7 @@ async def _sample_node(node: LocalNode) -> NodeSample:
     try:
         calls = [("raclette_status", ()), ("raclette_consensusState", ())]
         status, consensus = await asyncio.wait_for(node.client.batch(calls), ANSWER_TIMEOUT_S)
-    except (Unreachable, RpcError, TimeoutError):
+    except Unreachable, RpcError, TimeoutError:
         last_line = (
             "" if node.running else why_ended(node.log_tail(), node.exit_code, shutil.disk_usage(node.folder).free)
         )

@@ -27,7 +27,7 @@ class Timeline:
         self._thread = threading.Thread(target=self._keep_reporting, name="timeline", daemon=True)
         self._live = Live(Text(), console=console, auto_refresh=False, transient=True)
 
-    def __enter__(self) -> "Timeline":
+    def __enter__(self) -> Timeline:
         if not self._quiet:
             if console.is_interactive:
                 self._live.start()

@@ -23,7 +23,7 @@ import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cache, wraps
 from types import ModuleType
-from typing import Any, TypeAlias, TypeVar, cast
+from typing import Any, cast
 
 import numpy as np
 
@@ -35,14 +35,13 @@ from raclette.compiler.kernels.translate import source_of
 from raclette.compiler.machine_code import MachineCode, load_llvm
 from raclette.primitives.errors import Misuse
 
-F = TypeVar("F", bound=Callable[..., Any])
 # The annotation for a 64-bit integer in compiled code, signed or unsigned, whether it came from numpy or from Python.
-Number: TypeAlias = Any
+Number = Any
 # The cache key follows at most this many attribute accesses to a constant; `module.Limits.MAX` has two.
 _ATTRIBUTES_MAX = 3
 
 
-def compiled(function: F) -> F:
+def compiled[F: Callable[..., Any]](function: F) -> F:
     """Compile `function` when it is first called, for the kinds of arguments that it gets."""
     # The compiled wrapper (`arrays.entry`) for the latest argument types. It signals a type mismatch by returning the
     # argument tuple itself. This placeholder always does so, which makes the first call compile.

@@ -20,7 +20,7 @@ import struct
 import textwrap
 from collections.abc import Callable, Iterator
 from enum import Enum
-from typing import Any, NamedTuple, NoReturn, Protocol, TypeAlias
+from typing import Any, NamedTuple, NoReturn, Protocol
 
 import numpy as np
 
@@ -57,7 +57,7 @@ class Record(NamedTuple):
     fields: tuple[tuple[str, Any], ...]  # `Any` is a `Kind`, which is defined below
 
 
-Kind: TypeAlias = Scalar | Array | Record
+Kind = Scalar | Array | Record
 
 
 class Value(NamedTuple):

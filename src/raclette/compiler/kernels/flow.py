@@ -16,10 +16,7 @@ branch or return). `Builder` collects these as lines of text, and `Flow` walks t
 import ast
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
-from typing import Generic, NoReturn, TypeVar
-
-# The subclass's representation of a translated expression.
-V = TypeVar("V")
+from typing import NoReturn
 
 # LLVM's instructions for the operators that are the same for signed and unsigned integers of any width.
 # Division, remainder and right shift depend on the sign, so they are left to the subclasses.
@@ -120,8 +117,8 @@ class Builder:
         return next(conditions) if count == 1 else self._short_circuit(conditions, stop_at=False)
 
 
-class Flow(Builder, ABC, Generic[V]):
-    """The translator of one function's syntax tree.
+class Flow[V](Builder, ABC):
+    """The translator of one function's syntax tree. `V` is the subclass's representation of a translated expression.
 
     Handlers are found by the lower-case name of a node's class: `_do_if` for the statement `ast.If`, `_get_call` for
     the expression `ast.Call`. A subclass supports more syntax by defining more such methods.

@@ -311,5 +311,5 @@ def _message_in(line: str) -> str:
     """Return the text of a line, which restic 0.18 wraps in JSON if the command has --json."""
     try:
         return str(json.loads(line)["message"])
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return line

@@ -45,7 +45,7 @@ class ForkBlock(NamedTuple):
         }
 
     @classmethod
-    def from_json(cls, fields: Any) -> "ForkBlock":
+    def from_json(cls, fields: Any) -> ForkBlock:
         """Parse the JSON form. Raises ConfigError."""
         if not isinstance(fields, Mapping):
             raise ConfigError(

@@ -19,7 +19,7 @@ from collections.abc import Mapping, Sequence
 from inspect import isawaitable
 from itertools import groupby
 from operator import itemgetter
-from typing import Any, TypeAlias, assert_never, cast
+from typing import Any, assert_never, cast
 
 import orjson
 
@@ -47,7 +47,7 @@ KEPT_BYTES_MAX = 64 * MEBIBYTE
 _LOGS = "eth_getLogs"
 
 # A method and its parameters.
-_Request: TypeAlias = tuple[str, list[Any]]
+type _Request = tuple[str, list[Any]]
 
 
 class _NoResult(Exception):

@@ -75,7 +75,7 @@ class ForkLedger(DevLedger):
         state: StateWriter,
         *,
         strict: bool,
-        watcher: "ExecutionObserver | None" = None,
+        watcher: ExecutionObserver | None = None,
     ) -> Result:
         return self._run_collecting_misses(
             super().call_and_write, message, context, state, strict=strict, watcher=watcher
@@ -88,7 +88,7 @@ class ForkLedger(DevLedger):
         state: StateWriter,
         *,
         strict: bool,
-        watcher: "ExecutionObserver | None" = None,
+        watcher: ExecutionObserver | None = None,
     ) -> Result:
         return self._run_collecting_misses(
             super().simulate_transaction, message, context, state, strict=strict, watcher=watcher

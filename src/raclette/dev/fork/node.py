@@ -16,7 +16,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from email.utils import parsedate_to_datetime
 from time import time
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import urlsplit
 
 import orjson
@@ -30,7 +30,7 @@ from raclette.rpc.errors import EXECUTION_REVERTED
 if TYPE_CHECKING:  # only forked chains need httpx
     import httpx
 
-Call: TypeAlias = tuple[str, Sequence[Any]]  # method and parameters
+type Call = tuple[str, Sequence[Any]]  # method and parameters
 
 # Seconds: connect timeout, response timeout, and delay until the user is told that the node is slow.
 CONNECT_S, ANSWER_S, SLOW_S = 10.0, 45.0, 5.0
@@ -246,10 +246,10 @@ class ForkClient:
             async with asyncio.timeout(ANSWER_S):  # limits the total, whereas httpx limits each read
                 try:
                     return await self._send(self._http, content)
-                except (httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError):
+                except httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError:
                     # Retry once: the node may only have closed a connection that had been idle.
                     return await self._send(self._http, content)
-        except (TimeoutError, httpx.TimeoutException):
+        except TimeoutError, httpx.TimeoutException:
             raise ForkError("fork-slow", f"{self.name} does not answer: {ANSWER_S:g} s have passed") from None
         except httpx.InvalidURL:
             raise ConfigError(_INVALID_URL) from None
@@ -259,7 +259,7 @@ class ForkClient:
         finally:
             slow_warning.cancel()
 
-    async def _send(self, http: "httpx.AsyncClient", content: bytes) -> tuple[int, Mapping[str, str], bytes]:
+    async def _send(self, http: httpx.AsyncClient, content: bytes) -> tuple[int, Mapping[str, str], bytes]:
         async with http.stream("POST", self.url, content=content) as response:
             body = bytearray()
             async for chunk in response.aiter_bytes():
@@ -284,7 +284,7 @@ def _retry_after_s(headers: Mapping[str, str]) -> float | None:
         return float(value[:9])  # nine digits already exceed any acceptable pause
     try:
         return max(0.0, parsedate_to_datetime(value).timestamp() - time())
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

@@ -20,7 +20,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from inspect import isawaitable
 from threading import local
-from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from raclette.chain.storage_keys import code_key, is_slot, slot_key
 from raclette.dev.fork.fork_block import ForkBlock
@@ -36,7 +36,6 @@ from raclette.primitives.keys import ADDRESS_BYTES
 if TYPE_CHECKING:  # only a fork needs SQLite
     from raclette.dev.fork.disk_cache import DiskCache
 
-T = TypeVar("T")
 
 # Key prefix of block hashes, followed by the number (8 bytes). It collides with no state key.
 _BLOCK_PREFIX = b"block "
@@ -82,7 +81,7 @@ class Origin:
     def __init__(
         self,
         fork_block: ForkBlock,
-        cache: "DiskCache",
+        cache: DiskCache,
         node: ForkClient | None,
         warn: Callable[[str], None] = lambda line: None,
         *,
@@ -193,7 +192,7 @@ class Origin:
 
     # Fetching
 
-    async def run_fetching(self, work: Callable[[], T | Awaitable[T]]) -> T:
+    async def run_fetching[T](self, work: Callable[[], T | Awaitable[T]]) -> T:
         """Run `work`, fetching missing state and retrying until it succeeds. Raises ForkError."""
         while True:
             try:
@@ -383,7 +382,7 @@ class Origin:
             for entry in answer["accessList"]:
                 address = node.data(entry["address"], ADDRESS_BYTES)
                 keys += [address, *(slot_key(address, int(slot, 16)) for slot in entry["storageKeys"])]
-        except (ForkError, KeyError, TypeError, ValueError, OverflowError):  # prefetching is optional
+        except ForkError, KeyError, TypeError, ValueError, OverflowError:  # prefetching is optional
             return []
         return keys
 

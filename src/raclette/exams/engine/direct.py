@@ -12,7 +12,7 @@ A *liar* is a Byzantine replica. A *seal* is a proof of work, and `protocol.seal
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from raclette.chain.header import Header
 from raclette.engine.contract import Engine, EngineSetup
@@ -27,7 +27,6 @@ from raclette.protocols import Protocol
 from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.protocols.parameters import ProtocolParameters, parse_parameters
 
-WorldT = TypeVar("WorldT", bound=ExamWorld)
 # A simulated proof of work that costs the same at any difficulty. The checks can thus keep the protocol's default
 # difficulty; at a low one, rounding would hide small errors in its adjustment.
 _SEAL = IdealSeal(b"exam")
@@ -83,7 +82,7 @@ def questions(
     - `without`: invariants to skip. "liveness" selects OUTAGES, "patience" TIMERS, and "timestamps" TIMES.
     """
 
-    def world_factory(
+    def world_factory[WorldT: ExamWorld](
         world_class: type[WorldT], overrides: Mapping[str, Any] = parameters, seed: int = seed
     ) -> Callable[[], WorldT]:
         """Return a factory of worlds of this class. `written_out` adds the defaults of a new genesis to `overrides`."""

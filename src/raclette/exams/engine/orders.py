@@ -11,7 +11,6 @@ sent. A message's `claims()` are its signatures. `fail_requirement` raises, with
 """
 
 from collections.abc import Sequence
-from typing import TypeAlias
 
 from raclette.chain.header import Header
 from raclette.engine.contract import Engine
@@ -25,7 +24,7 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.harness.replica import Replica
 
 # (sender, message)
-SentMessage: TypeAlias = tuple[bytes, Message]
+type SentMessage = tuple[bytes, Message]
 
 MESSAGES = 250  # the most messages replayed per world
 # The limit if they are all unsigned blocks, which must fit into an engine's pool of blocks with unknown parents.
@@ -106,7 +105,7 @@ class _Replay(ExamWorld):
         """Return the messages in random order."""
         return sorted(messages, key=lambda _: self.rng.next64())
 
-    def run_past(self, duration: int = AFTERWARDS_NS) -> "_Replay":
+    def run_past(self, duration: int = AFTERWARDS_NS) -> _Replay:
         """Run up to the first event after `duration` ns, or for `REPLAY_EVENTS` events; return this world."""
         end = self.now + duration
         self.run_actions(REPLAY_EVENTS, lambda: self.now > end)

@@ -39,7 +39,7 @@ NUMBERS_MAX = 10
 PERIODS_MAX = 6
 
 
-def check_periods(world: ExamWorld, watched: "WatchedWorld") -> None:
+def check_periods(world: ExamWorld, watched: WatchedWorld) -> None:
     """Check the signatures of the finished `world`, then run and check the fresh `watched`. Raises InvariantBroken."""
     _check_chains(world)
     _check_kinds(world)

@@ -13,7 +13,7 @@ fresh engine from the *records* (key-value pairs on disk) written so far, and ju
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Mapping, Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Effect, Persist
@@ -27,7 +27,7 @@ from raclette.sim.harness.replica import Disk, feed
 
 # `remembers(engine, message)`: whether a restarted engine is bound by the last message that it signed.
 # The engine is `Any` since each predicate takes its own protocol's engine class.
-Remembers: TypeAlias = Callable[[Any, Message], bool]
+type Remembers = Callable[[Any, Message], bool]
 
 # Only a sample of the messages is checked. They are grouped by *situation*: the message's kind, the event that caused
 # it, and the kinds of that event's effects. These occurrences of each are checked, counted from 0 across all replicas.

@@ -268,7 +268,7 @@ class _Follower:
         yield "time in its candidate", search and max(search.header.timestamp, self.world.now // SECOND)
         yield "verdict on a header", [self.verdict(header) for header in probes]
 
-    def verdict(self, header: Header, miner: "_Follower | None" = None) -> str:
+    def verdict(self, header: Header, miner: _Follower | None = None) -> str:
         """Give a header a proof of work and check it as a child of the head; return "taken" or the reason for refusal.
 
         `miner` is the follower whose candidate it is, if any.

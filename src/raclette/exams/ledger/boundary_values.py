@@ -94,7 +94,7 @@ def _with_balance(ledger: Ledger, samples: LedgerSamples, owner: bytes, balance:
         try:
             if parse_address(text) == owner and "balance" in entry:
                 return ledger.genesis({**samples.alloc, text: {**entry, "balance": str(balance)}})
-        except (ConfigError, DecodeError, TypeError):
+        except ConfigError, DecodeError, TypeError:
             return None
     return None
 

@@ -13,7 +13,7 @@ scenario and failures can be shrunk.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.chain import Candidates, Chain
@@ -111,9 +111,9 @@ class Examine:
     place: int
 
 
-Step: TypeAlias = Send | Relay | Make | Spoil | Adopt | Settle | Prove | Restart | Look | Compare | Examine
+Step = Send | Relay | Make | Spoil | Adopt | Settle | Prove | Restart | Look | Compare | Examine
 # A logging callback: (step index, kind of outcome, details).
-LogOutcome: TypeAlias = Callable[[int, str, dict[str, Any]], None]
+type LogOutcome = Callable[[int, str, dict[str, Any]], None]
 
 
 class Builder:

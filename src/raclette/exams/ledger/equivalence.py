@@ -9,7 +9,7 @@ address to the transactions that involve it.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Any, NamedTuple, Protocol, TypeAlias
+from typing import Any, NamedTuple, Protocol
 
 from raclette.chain.address_index import MARK
 from raclette.chain.archive import FORMAT_KEY, HISTORY_KEY
@@ -70,7 +70,7 @@ class Subject(Protocol):
         """Store a certificate with a block."""
 
 
-MakeSubject: TypeAlias = Callable[[MemoryStore], Subject]  # opens the store's chain; at genesis if it is empty
+type MakeSubject = Callable[[MemoryStore], Subject]  # opens the store's chain; at genesis if it is empty
 
 
 class Plan(NamedTuple):

@@ -57,7 +57,7 @@ class SentMessage:
     lost: list[tuple[int, int]] = field(default_factory=list)
     round_name: str = ""  # in the protocol's own word, such as "view 3"
     block_hash: bytes = b""  # of its subject, also if the film lacks that block
-    rival: "SentMessage | None" = None  # the earlier message of its author that it contradicts
+    rival: SentMessage | None = None  # the earlier message of its author that it contradicts
 
 
 class Office(NamedTuple):

@@ -52,7 +52,7 @@ class Paid(NamedTuple):
     blocks: int = 0
     references: int = 0
 
-    def since(self, before: "Paid") -> "Paid":
+    def since(self, before: Paid) -> Paid:
         """Return the difference, rounded so that it does not depend on the earlier sums."""
         attacker, total = round(self.attacker - before.attacker, 9), round(self.total - before.total, 9)
         return Paid(attacker, total, self.blocks - before.blocks, self.references - before.references)
@@ -81,9 +81,9 @@ class ModelBlock:
     reads: Reads
     tick: int
     number: int
-    below: "ModelBlock | None"
+    below: ModelBlock | None
     finder: bytes
-    references: tuple["ModelBlock", ...] = ()
+    references: tuple[ModelBlock, ...] = ()
     paid: Paid = NOTHING_PAID
     work: int = BLOCK_WORK
 
@@ -99,7 +99,7 @@ class ModelBlock:
         return self.number
 
     @property
-    def parent(self) -> "ModelBlock | None":
+    def parent(self) -> ModelBlock | None:
         reads = self.reads
         # Count the blocks from the fork's last common block down to the parent, both included.
         reads.reach = max(reads.reach, reads.floor + 2 - self.number)

@@ -21,7 +21,7 @@ a step adds to the chain below the fork, in four columns: the attacker's rewards
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass
 from itertools import chain
-from typing import Any, TypeAlias
+from typing import Any
 
 import numpy as np
 import numpy.typing as npt
@@ -32,13 +32,13 @@ from raclette.primitives.errors import ConfigError
 from raclette.sim.attacks import Fork, Strategy
 from raclette.sim.attacks.hash_ties import Luck
 
-Array: TypeAlias = npt.NDArray[Any]
+type Array = npt.NDArray[Any]
 # States between two reports of progress.
 _STATES_PER_REPORT = 512
 # The outcomes of the next block, as listed in the module's docstring.
 _OUTCOMES = 3
 # A row of `Process.states`.
-_StateRow: TypeAlias = tuple[int, int, bool, bool, bool]
+type _StateRow = tuple[int, int, bool, bool, bool]
 
 
 class TooLarge(ConfigError):

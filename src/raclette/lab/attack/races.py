@@ -122,7 +122,7 @@ class Races(Reads):
         reads_more = self.reads_heights or self.reads_miners or self.reach
         return not (reads_more or self.has_own_rewards or self.has_own_difficulty)
 
-    def with_detail(self, need: NeedsDetail) -> "Races":
+    def with_detail(self, need: NeedsDetail) -> Races:
         """Return these races with the detail that the rule has read. Raises ConfigError."""
         return type(self)(self.rule, self.gamma, detail=replace(self.detail, **{need.args[0]: True}))
 

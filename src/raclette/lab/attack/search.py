@@ -20,7 +20,7 @@ hashes switches to the model `HashRaces`, whose states also have a `luck`: the a
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from math import fsum, log
-from typing import Any, TypeVar
+from typing import Any
 
 import numpy as np
 
@@ -39,7 +39,6 @@ from raclette.sim.attacks import Honest, SavedPolicy, Strategy
 from raclette.sim.attacks.saved_policy import FORMAT, FORMAT_WITH_LUCK, State
 from raclette.sim.measured_code import measured_code
 
-T = TypeVar("T")
 # Depths that are enumerated in turn, to predict the next one's size. Sapirshtein et al. use the last.
 DEPTHS = (2, 3, 4, 5, 6, 8, 12, 20, 40, 95)
 DEPTH_MAX = 200  # the greatest depth that a user may request
@@ -283,7 +282,7 @@ class Search:
             lambda count: self._progress(f"depth {depth}: {count:,} states of at most {states_max:,}"),
         )
 
-    def _retry_with_more_detail(self, work: Callable[[], T]) -> T:
+    def _retry_with_more_detail[T](self, work: Callable[[], T]) -> T:
         """Check the model and return `work()`. If the rule reads an omitted property, add it to the model and retry."""
         while True:
             try:

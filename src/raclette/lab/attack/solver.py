@@ -61,7 +61,7 @@ class Solver:
     A policy is an array that has, for each state, the index of the chosen row of `process.moves`.
     """
 
-    def __init__(self, process: Process, smaller: "Solver | None" = None) -> None:
+    def __init__(self, process: Process, smaller: Solver | None = None) -> None:
         """Reuse the values of `smaller`, a solver for shorter races whose states are a prefix of `process.states`."""
         self.process = process
         # By state: how much more score the future brings from there than from state 0. `_iterate` updates it in place.

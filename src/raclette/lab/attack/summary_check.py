@@ -13,7 +13,7 @@ In a position, `ours` is the attacker's branch, of which `shown` blocks are publ
 """
 
 from collections.abc import Hashable, Iterator
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.lab.attack.model_blocks import Paid
 from raclette.lab.attack.races import Option, Position, Races
@@ -27,9 +27,9 @@ _STEPS_PER_WALK = 24
 # The names of the three results of `Races.outcomes`, in its order. An impossible result is None.
 _OUTCOME_NAMES = ("attacker mines", "honest mine", "honest mine on the attacker's branch")
 # Moves and mined blocks in words, such as ("attacker publishes 2", "honest mine").
-History: TypeAlias = tuple[str, ...]
+type History = tuple[str, ...]
 # The events of each possible next step -> (probability, rewards, key of the next position).
-_Future: TypeAlias = dict[History, tuple[Hashable, ...]]
+type _Future = dict[History, tuple[Hashable, ...]]
 
 
 class Counterexample(NamedTuple):

@@ -6,7 +6,7 @@ Node n pays with `sample_key(n)`, a well-known test key that the simulation's ge
 """
 
 from collections.abc import Callable, Collection, Mapping
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import NamedTuple, Protocol
 
 from raclette.chain.ledger import Ledger, StateReader
 from raclette.chain.presets import sample_key
@@ -19,7 +19,7 @@ from raclette.primitives.errors import ConfigError
 
 # What a payment uses up: an account's nonce, or the outpoint (identifier) of an unspent output. Of two payments of one
 # payer with the same key, a ledger may execute only one.
-Key: TypeAlias = int | bytes
+type Key = int | bytes
 
 
 class Payment(NamedTuple):

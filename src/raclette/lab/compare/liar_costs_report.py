@@ -174,7 +174,7 @@ class Results:
         }
 
     @classmethod
-    def from_json(cls, data: Mapping[str, Any]) -> "Results":
+    def from_json(cls, data: Mapping[str, Any]) -> Results:
         """Parse the output of `to_json`."""
         cells = []
         for cell in data["cells"]:

@@ -9,7 +9,7 @@ These three interpreters are the *machines*. Raclette's *native* one is compiled
 import time
 from collections.abc import Callable, Sequence
 from importlib.util import find_spec
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from raclette.lab.ethereum.state import MemoryState
 from raclette.ledgers.evm.contract import Environment, Message, Result
@@ -34,7 +34,7 @@ _PROGRAMS: dict[str, tuple[str, str, Callable[[int], list[int]]]] = {
 _SLOW_DIVISOR = 10
 
 # Returns a function that executes the messages on the initial state and returns the gas used by each.
-Prepare: TypeAlias = Callable[[Sequence[Message]], Callable[[], list[int]]]
+type Prepare = Callable[[Sequence[Message]], Callable[[], list[int]]]
 
 
 class Throughput(NamedTuple):

@@ -55,7 +55,7 @@ class MemoryState:
         """Return whether the account has a non-zero storage slot."""
         return bool(self.storage.get(address))
 
-    def copy(self) -> "MemoryState":
+    def copy(self) -> MemoryState:
         """Return an independent copy."""
         storage = {address: dict(slots) for address, slots in self.storage.items()}
         return MemoryState(self.block_hash, dict(self.accounts), dict(self.codes), storage)

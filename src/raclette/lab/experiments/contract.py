@@ -11,16 +11,16 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from fractions import Fraction
 from sys import float_info
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from raclette.lab.figures import Figure
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.spelling import accepted_are
 
-Number: TypeAlias = int | float
-Value: TypeAlias = Number | tuple[Number, ...]
+type Number = int | float
+type Value = Number | tuple[Number, ...]
 # Called with the share of the work that is done (0 to 1) and what is being done.
-Progress: TypeAlias = Callable[[float, str], None]
+type Progress = Callable[[float, str], None]
 
 PASS, FAIL, UNJUDGED = "pass", "fail", "unjudged"
 # The most values that one `--set` option may list; larger grids need `raclette lab sweep`.
@@ -93,7 +93,7 @@ class Parameter:
 def _number(text: str, parameter: Parameter) -> Number:
     try:
         exact = Fraction(text)
-    except (ValueError, ZeroDivisionError):
+    except ValueError, ZeroDivisionError:
         raise ConfigError(f"{parameter.name}: {text!r} is not a number; accepted are {parameter.accepted}") from None
     if abs(exact) > float_info.max:
         raise ConfigError(f"{parameter.name}: {text} is not allowed; accepted are {parameter.accepted}")
@@ -137,7 +137,7 @@ class Settings:
 # - "own": we computed it with another program or search;
 # - "unchecked": a source that we could not open;
 # - "": the row has no published value.
-Origin: TypeAlias = Literal["", "formula", "printed", "measured", "bound", "own", "unchecked"]
+Origin = Literal["", "formula", "printed", "measured", "bound", "own", "unchecked"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,7 +166,7 @@ class Row:
     relation: str = ""  # `simulated` should be "at least" or "at most" `published`; "" means equal to it
     why_unjudged: str = ""  # why the reference says nothing at these settings, and what to change
 
-    def unjudged_if(self, condition: bool, reason: str) -> "Row":
+    def unjudged_if(self, condition: bool, reason: str) -> Row:
         """Return the row, without its verdict if `condition` holds. `reason` appears in the result's notes."""
         if not condition or self.verdict == UNJUDGED:
             return self

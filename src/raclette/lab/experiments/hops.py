@@ -88,7 +88,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 def _run(
     protocol: str, n: int, delay_ms: int, seed: int, parameters: Mapping[str, Any], **run_options: Any
-) -> "EnginesReport":
+) -> EnginesReport:
     """Simulate n engines with unlimited bandwidth. Timeouts do not fire unless `parameters` shorten them."""
     from raclette.sim.engines import run_engines
     from raclette.sim.models import Lan
@@ -157,7 +157,7 @@ def _crashed_leaders_row(settings: Settings, protocol: str, n: int, dead: int) -
     return _row(settings, protocol, {"n": n, "dead": dead}, "delays past dead leaders", measured, theory)
 
 
-def _delays(decision: "Decision", delay_ms: int) -> float:
+def _delays(decision: Decision, delay_ms: int) -> float:
     """Return the message delays from the run's first submission until the last replica decided."""
     from raclette.sim.engines.run import WORK_START
 

@@ -55,7 +55,7 @@ _PAPER_DEPTH = 95
 _STREAM_PLAY = 256  # batch i of a simulation draws from the random stream with this number plus i
 
 
-def execute(best: "Attack", blocks: int, seed: int) -> tuple[float, StandardError]:
+def execute(best: Attack, blocks: int, seed: int) -> tuple[float, StandardError]:
     """Simulate a policy under Bitcoin's rule for about `blocks` mined blocks; return revenue and standard error."""
     import numpy as np
 
@@ -104,7 +104,7 @@ def run(settings: Settings, progress: Progress) -> Result:
     return Result(tuple(rows), (_figure(settings, rows),), notes)
 
 
-def _revenue_rows(settings: Settings, search: "Search", alpha: float, gamma: float) -> list[Row]:
+def _revenue_rows(settings: Settings, search: Search, alpha: float, gamma: float) -> list[Row]:
     """Check the best policy's revenue against its simulation, the paper and SM1's formula (`revenue`)."""
     from raclette.lab.attack.paper_models import SapirshteinRaces
     from raclette.lab.attack.search import Search
@@ -168,7 +168,7 @@ def _revenue_rows(settings: Settings, search: "Search", alpha: float, gamma: flo
     return rows
 
 
-def threshold_row(settings: Settings, search: "Search", gamma: float) -> Row:
+def threshold_row(settings: Settings, search: Search, gamma: float) -> Row:
     """Compare the best attack's threshold with the paper's figure. Without a figure, it must not exceed SM1's."""
     from raclette.lab.attack.solver import MARGIN, WIDTH
 

@@ -35,7 +35,7 @@ RACE_DEPARTURES = "a fixed difficulty and block_interval_s = 600 wherever engine
 
 
 def compiled_revenue(
-    strategy: "Strategy", alpha: float, gamma: float, blocks: int, seed: int
+    strategy: Strategy, alpha: float, gamma: float, blocks: int, seed: int
 ) -> tuple[float, StandardError]:
     """Return the revenue under the built-in rule and its standard error, from consecutive parts of the main chain."""
     import numpy as np
@@ -48,7 +48,7 @@ def compiled_revenue(
 
 
 def engines_revenue(
-    strategy: "Strategy", rule: str, parameters: Mapping[str, Any], alpha: float, gamma: float, blocks: int, seed: int
+    strategy: Strategy, rule: str, parameters: Mapping[str, Any], alpha: float, gamma: float, blocks: int, seed: int
 ) -> tuple[float, StandardError]:
     """Return the revenue among the engines of a mining rule and its standard error, from consecutive batches."""
     from raclette.sim.attacks import InstantWorld
@@ -96,7 +96,7 @@ def measured_row(
 
 
 def executed_row(
-    attack: "Attack", parameters: Mapping[str, Any], at: Mapping[str, Number], blocks: int, seed: int
+    attack: Attack, parameters: Mapping[str, Any], at: Mapping[str, Number], blocks: int, seed: int
 ) -> Row:
     """Run the policy among the rule's engines; it must earn what was computed."""
     measured = engines_revenue(attack.strategy(), attack.rule, parameters, attack.share, attack.gamma, blocks, seed)

@@ -124,7 +124,7 @@ def bft_table(results: Sequence[tuple[Experiment, Result]]) -> str:
         dead = row.parameters.get("dead")  # the number of crashed leaders
         groups.setdefault(f"{row.quantity}{f', {dead} dead' if dead else ''}", []).append(row)
     head = _BFT_HEAD.format(patience=TIMEOUT_DELAYS)  # the protocols' timeout, in message delays
-    return head + "".join(map(_bft_table_line, groups, groups.values())) if rows else ""
+    return head + "".join(map(_bft_table_line, groups, groups.values(), strict=True)) if rows else ""
 
 
 def _bft_table_line(name: str, rows: Sequence[Row]) -> str:

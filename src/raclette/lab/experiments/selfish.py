@@ -13,7 +13,6 @@ its share of the finds, which varies less than revenue less alpha. Standard erro
 """
 
 from math import sqrt
-from typing import TypeAlias
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import points, select_rows
@@ -44,7 +43,7 @@ _ALPHA_OF_SHORT_RACES = 0.4
 # A stream is one of a seed's random sequences. Batch i uses the stream given here plus i: keep these `BATCHES` apart.
 _STREAM_SM1, _STREAM_THRESHOLD, _STREAM_TREES = 16, 80, 144
 # (revenue, its error, profit, its error)
-_RevenueAndProfit: TypeAlias = tuple[float, StandardError, float, StandardError]
+type _RevenueAndProfit = tuple[float, StandardError, float, StandardError]
 
 
 def revenue(alpha: float, gamma: float) -> float:

@@ -42,13 +42,13 @@ class StandardError(float):
 
     degrees: float
 
-    def __new__(cls, value: float, degrees: float = inf) -> "StandardError":
+    def __new__(cls, value: float, degrees: float = inf) -> StandardError:
         """Attach the degrees of freedom to the value."""
         error = super().__new__(cls, value)
         error.degrees = degrees
         return error
 
-    def times(self, factor: float) -> "StandardError":
+    def times(self, factor: float) -> StandardError:
         """Return the error times a factor, with the same degrees of freedom."""
         return StandardError(self * factor, self.degrees)
 

@@ -29,7 +29,7 @@ RULE = "uncle-rewards"
 _SIMULATED_SHARE = 0.25
 
 
-def absolute_revenue(markov_chain: "Solver", alpha: float, uncles_count: int) -> float:
+def absolute_revenue(markov_chain: Solver, alpha: float, uncles_count: int) -> float:
     """Return the attacker's rewards for each block that the difficulty rule counts."""
     # Each state of the Markov chain has only one move, so `first_move` is the whole policy.
     paid = markov_chain.earnings(alpha, markov_chain.process.first_move).paid
@@ -78,7 +78,7 @@ def run(settings: Settings, progress: Progress) -> Result:
     return Result(tuple(rows), (figure,))
 
 
-def _threshold(markov_chain: "Solver", uncles_count: int) -> float:
+def _threshold(markov_chain: Solver, uncles_count: int) -> float:
     """Return the least share with which selfish mining pays, or 0.5 if none below that does."""
     from raclette.lab.attack.solver import least_share
 

@@ -25,19 +25,18 @@ from types import (
     ModuleType,
     NoneType,
 )
-from typing import Any, Generic, TypeAlias, TypeVar
+from typing import Any, Generic
 
 from pydantic import BaseModel
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.immutable import Immutable
 
-T = TypeVar("T")
 # The copies so far, by the id of the original, as in `copy.deepcopy`. It keeps two references to one object together.
 # Entering a copy before its contents are copied also ends cycles.
-Memo: TypeAlias = dict[int, Any]
+type Memo = dict[int, Any]
 # The function that copies the values of one type.
-_CopyFunction: TypeAlias = Callable[[Any, Memo], Any]
+type _CopyFunction = Callable[[Any, Memo], Any]
 
 # CPython's Py_TPFLAGS_HEAPTYPE: set for every class statement, but also for some types written in C.
 _HEAP_TYPE_FLAG = 1 << 9
@@ -130,7 +129,7 @@ class Copier:
             partial: self._partial,
         }
 
-    def copy(self, value: T) -> T:
+    def copy[T](self, value: T) -> T:
         """Return an independent copy."""
         clone: T = self._copy(value, {})
         return clone
@@ -201,7 +200,7 @@ class Copier:
         if shared_types.issuperset(map(type, value)):
             return value
         items = [self._copy(item, memo) for item in value]
-        if all(map(_is, items, value)):  # every item turned out to be shared
+        if all(map(_is, items, value, strict=True)):  # every item turned out to be shared
             return value
         clone = memo[id(value)] = tuple.__new__(type(value), items)  # also builds a named tuple from a list
         return clone

@@ -151,7 +151,7 @@ class Limits:
         self.memory_bytes = int(MEMORY_SHARE * physical_memory() / jobs)  # bytes for each process
         self.ended = ""
 
-    def for_part(self, place: int, jobs: int) -> "Limits":
+    def for_part(self, place: int, jobs: int) -> Limits:
         """Return limits with one part's share of the remaining time, when `jobs` parts run at once."""
         limits = copy(self)
         if self.deadline:

@@ -24,7 +24,7 @@ from enum import Enum
 from functools import partial
 from hashlib import blake2b
 from types import BuiltinFunctionType, CellType, FunctionType, MappingProxyType, MethodType
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.lab.explore.copying import (
     is_constant,
@@ -45,7 +45,7 @@ _NONE, _FALSE, _TRUE, _STATELESS, _VISITED, _RELATIVE_TIME, _CERTIFICATE = (0x5E
 TIME_MIN_NS = 1 << 60
 # Shorter byte strings hold no certificate.
 CERTIFICATE_MIN_BYTES = 2 * SIGNATURE_BYTES
-_Hasher: TypeAlias = Callable[[Any], int]
+type _Hasher = Callable[[Any], int]
 
 
 class Signatures(IdealSignatures):

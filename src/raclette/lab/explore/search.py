@@ -68,7 +68,7 @@ class Part(NamedTuple):
     """The result of `Search.try_part`."""
 
     found: list[Finding]  # confirmed or not
-    states: "array[int]"  # the keys of the states that were new
+    states: array[int]  # the keys of the states that were new
     whole: bool  # False if findings or `should_stop` ended the part early
 
 

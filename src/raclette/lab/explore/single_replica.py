@@ -142,9 +142,9 @@ class ExploredReplica(Replica):
     replicas share a key. `boots` counts its starts, and `timers` maps each timer's name to the `age` when it is due.
     """
 
-    world: "ReplicaHost"
+    world: ReplicaHost
 
-    def __init__(self, world: "ReplicaHost", place: int, number: int, checkers: list[Checker]) -> None:
+    def __init__(self, world: ReplicaHost, place: int, number: int, checkers: list[Checker]) -> None:
         super().__init__(world, place, number, world.ids[number])
         self.age = 0
         self.checkers = checkers

@@ -17,10 +17,10 @@ Indices depend on the order of discovery. A *fingerprint* does not: it is a hash
 share. A *place* is a replica's position in the network. A protocol is *clocked* if it acts on the absolute time.
 """
 
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import islice
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from raclette.lab.explore.single_replica import (
     Blame,
@@ -40,9 +40,9 @@ from raclette.sim.harness.checker import is_omitted
 from raclette.sim.harness.world import Violation
 
 # With n places: `state[:n]` are the local states, `state[n]` is the net, and `state[n + 1]` comes from `pack`.
-State: TypeAlias = tuple[int, ...]
+type State = tuple[int, ...]
 # A replica's incoming (sender's place, item), in order of arrival.
-Inbox: TypeAlias = tuple[tuple[int, int], ...]
+type Inbox = tuple[tuple[int, int], ...]
 
 # Client transactions in a run. Each is sent when all honest replicas have settled the previous one (`LocalSummary`).
 TRANSACTIONS = 2
@@ -148,7 +148,7 @@ class Machine:
         self._blamed: dict[tuple[int, ...], frozenset[int]] = {}
         # The reverse of the tables above: a value's index by its key.
         self._local_of: dict[int, int] = {}
-        self._item_of: dict[Hashable, int] = {}
+        self._item_of: dict[tuple[type, int], int] = {}
         self._inbox_of: dict[Inbox, int] = {(): EMPTY}
         self._net_of: dict[tuple[int, ...], int] = {self.nets[0]: EMPTY}
         self._output_of: dict[tuple[Any, ...], int] = {(): EMPTY}

@@ -11,14 +11,14 @@ an optional one may be empty. `low` and `high` are the ends of an interval, not 
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from raclette.lab.figures.amounts import say
 from raclette.primitives.errors import Misuse
 
 Scale = Literal["linear", "log"]
-Number: TypeAlias = int | float
-Numbers: TypeAlias = Sequence[Number]
+Number = int | float
+type Numbers = Sequence[Number]
 
 
 @dataclass(frozen=True)
@@ -130,7 +130,7 @@ class Spans:
     notes: Sequence[str]
 
 
-Layer: TypeAlias = Line | Points | Bars | Heatmap | Graph | Spans
+type Layer = Line | Points | Bars | Heatmap | Graph | Spans
 
 
 @dataclass(frozen=True)

@@ -87,7 +87,7 @@ class DownloadSchedule(Schedule):
         """The sources that answer every request."""
         return [source for source in self.sources if source.answers < 0]
 
-    def simpler(self) -> Iterator["DownloadSchedule"]:
+    def simpler(self) -> Iterator[DownloadSchedule]:
         for index in range(len(self.sources)):
             if (fewer := replace(self, sources=self.sources[:index] + self.sources[index + 1 :])).honest:
                 yield fewer

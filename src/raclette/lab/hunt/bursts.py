@@ -78,7 +78,7 @@ class BurstSchedule(Schedule):
     def places(self) -> int:
         return self.nodes
 
-    def simpler(self) -> Iterator["BurstSchedule"]:
+    def simpler(self) -> Iterator[BurstSchedule]:
         if self.nodes > 4:
             yield replace(self, nodes=4)
         if self.count > 1:

@@ -64,7 +64,7 @@ def _complete_parameters(adapter: Adapter, schedule: EngineSchedule, path: str) 
         adapter.power(completed, schedule.nodes)
     except KeyError as missing:
         raise ConfigError(f"{path}.parameters.{missing.args[0]}: missing") from None
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return schedule.parameters  # the protocol's model reports the error
     return completed
 

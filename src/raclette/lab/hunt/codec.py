@@ -11,11 +11,10 @@ dotted location of a value in the file, for error messages.
 from collections.abc import Mapping
 from dataclasses import MISSING, Field, fields, is_dataclass
 from functools import partial
-from typing import Any, TypeVar, get_args, get_origin
+from typing import Any, get_args, get_origin
 
 from raclette.primitives.errors import ConfigError
 
-T = TypeVar("T")
 FAMILY = "family"
 
 
@@ -48,7 +47,7 @@ def _to_json_value(value: Any) -> Any:
     return value
 
 
-def read(cls: type[T], values: Any, path: str) -> T:
+def read[T](cls: type[T], values: Any, path: str) -> T:
     """Invert `write`, ignoring "kind". Raises ConfigError for a non-object or an unknown, missing or mistyped key."""
     if not isinstance(values, Mapping):
         raise ConfigError(f"{path}: must be a JSON object")
@@ -75,7 +74,7 @@ def _read_field(field: Field[Any], value: Any, path: str) -> Any:
     return tuple(reader(element, f"{path}.{index}") for index, element in enumerate(value))
 
 
-def read_one_of(family: Mapping[str, type[T]], values: Any, path: str) -> T:
+def read_one_of[T](family: Mapping[str, type[T]], values: Any, path: str) -> T:
     """Read a member of a family by its "kind". Raises ConfigError."""
     kind = values.get("kind") if isinstance(values, Mapping) else values
     if not isinstance(kind, str) or kind not in family:

@@ -67,7 +67,7 @@ class HuntConfig:
     without: tuple[str, ...] = ()
     ledger: str = ""
 
-    def with_ledger_seeds(self) -> "HuntConfig":
+    def with_ledger_seeds(self) -> HuntConfig:
         """Return the settings with `first` among the seeds of their ledger, if they have one. Raises ConfigError.
 
         Each built-in ledger has a range of seeds whose runs all use it (`ledger_seeds`).

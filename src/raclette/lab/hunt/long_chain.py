@@ -95,7 +95,7 @@ class LongSchedule(Schedule):
     behind: int
     places = 2  # the number of nodes
 
-    def simpler(self) -> Iterator["LongSchedule"]:
+    def simpler(self) -> Iterator[LongSchedule]:
         """Yield the schedule with the next lower of `COPY_HEIGHTS`, to shrink a failing run."""
         for lower, higher in pairwise(COPY_HEIGHTS):
             if self.behind == higher:

@@ -50,11 +50,11 @@ class Breach:
     witnesses: tuple[Claim, ...] = field(default=(), compare=False, repr=False)  # see `Violation`
 
     @classmethod
-    def of(cls, violation: "Violation", time: int) -> "Breach":
+    def of(cls, violation: Violation, time: int) -> Breach:
         """Return the breach for a checker's exception."""
         return cls(violation.checker, violation.detail, time, violation.node, witnesses=violation.witnesses)
 
-    def named(self, name_of: Callable[[int], str]) -> "Breach":
+    def named(self, name_of: Callable[[int], str]) -> Breach:
         """Return a copy whose `node_name` is `name_of(node)`, so that all texts about the run use one name."""
         return replace(self, node_name=name_of(self.node)) if self.node >= 0 else self
 

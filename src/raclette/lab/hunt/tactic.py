@@ -10,7 +10,7 @@ A *place* is the index of a node in a run.
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Self
 
 from raclette.lab.hunt import codec
 from raclette.lab.hunt.outcome import Outcome
@@ -18,23 +18,22 @@ from raclette.primitives.errors import ConfigError
 from raclette.sim.log import Entry, node_name
 
 # Receiver of a run's log entries.
-Sink: TypeAlias = Callable[[Entry], None]
-T = TypeVar("T")
+Sink = Callable[[Entry], None]
 
 
-def with_one_replaced(items: tuple[T, ...], forms: Callable[[T], Iterable[T]]) -> Iterator[tuple[T, ...]]:
+def with_one_replaced[T](items: tuple[T, ...], forms: Callable[[T], Iterable[T]]) -> Iterator[tuple[T, ...]]:
     """Yield a copy of `items` for each item and each of the `forms` of that item."""
     for index, item in enumerate(items):
         for form in forms(item):
             yield (*items[:index], form, *items[index + 1 :])
 
 
-def with_one_removed(items: tuple[T, ...]) -> Iterator[tuple[T, ...]]:
+def with_one_removed[T](items: tuple[T, ...]) -> Iterator[tuple[T, ...]]:
     """Yield `items` without each item in turn."""
     return ((*items[:index], *items[index + 1 :]) for index in range(len(items)))
 
 
-def with_one_key_removed(values: Mapping[str, T]) -> Iterator[dict[str, T]]:
+def with_one_key_removed[T](values: Mapping[str, T]) -> Iterator[dict[str, T]]:
     """Yield `values` without each key in turn."""
     return ({key: value for key, value in values.items() if key != removed} for removed in values)
 

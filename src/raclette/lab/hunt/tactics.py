@@ -14,7 +14,7 @@ docs/reference/hunt-tactics.md describes each tactic.
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.lab.hunt import bursts, catching_up, ledgers, nodes
 from raclette.lab.hunt.boundary_values.case import BorderSchedule
@@ -73,7 +73,7 @@ from raclette.protocols import PROTOCOLS, find_protocol
 from raclette.protocols.terms import has_terms
 from raclette.sim.harness.adapter import Adapter, find_adapter
 
-_Draw: TypeAlias = Callable[[Adapter, int], EngineSchedule]  # the int is the seed
+type _Draw = Callable[[Adapter, int], EngineSchedule]  # the int is the seed
 
 
 def _engine_fault_tactic(name: str, draw: _Draw) -> Tactic:

@@ -132,7 +132,8 @@ def _reassembly_with_ambiguous_root(self: Reassembly, header: Any, ids: bytes, l
 def _sync_with_ambiguous_root(self: Sync, *arguments: Any, **keywords: Any) -> None:
     """Make sync use the ambiguous root, in place of any that the caller passes."""
     # `root` is the sixth parameter, so the slice drops a root that is passed by position.
-    _sync_init(self, *arguments[:5], **keywords | {"root": _tree_of_pairs})
+    keywords["root"] = _tree_of_pairs
+    _sync_init(self, *arguments[:5], **keywords)
 
 
 def _finish_resetting_nonces(self: BlockExecutor) -> None:

@@ -70,7 +70,7 @@ def parse_details(text: str) -> dict[str, Any]:
     for name, value in _DETAIL.findall(text):
         try:
             parameters[name] = literal_eval(value)
-        except (ValueError, SyntaxError):
+        except ValueError, SyntaxError:
             parameters[name] = value
     return parameters
 

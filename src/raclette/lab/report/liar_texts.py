@@ -38,7 +38,7 @@ def say_role(reports: Sequence[Report], role: str) -> str:
     return f"{number} of the nodes, chosen by the seed, had the role '{role}'."
 
 
-def say_power(reports: Sequence[Report], plans: "Sequence[Resolved]") -> Iterator[str]:
+def say_power(reports: Sequence[Report], plans: Sequence[Resolved]) -> Iterator[str]:
     """State the liars' voting power at genesis, if `plans` are known, and whether the protocol tolerates it."""
     if any(plan.liars for plan in plans):
         shares = say_shares([plan.votes.share(plan.liars) for plan in plans])
@@ -49,7 +49,7 @@ def say_power(reports: Sequence[Report], plans: "Sequence[Resolved]") -> Iterato
         yield f"{who} exceeded what {reports[0]['protocol']} tolerates{_in_some_runs_text(beyond, len(reports))}."
 
 
-def say_empty_shares(plans: "Sequence[Resolved]") -> Iterator[str]:
+def say_empty_shares(plans: Sequence[Resolved]) -> Iterator[str]:
     """Name each setting that gave liars or faults a share of the voting power, but selected no node with it."""
     # `empty_shares` maps the setting's key to its share in parts per million.
     for key, ppm in {key: ppm for plan in plans for key, ppm in plan.empty_shares.items()}.items():

@@ -51,7 +51,7 @@ _CHAIN_SHARE_ROLES = (*POOL_ROLES, "private-chain", "withhold", "time-warp", "no
 
 
 def summarise_runs(
-    reports: Sequence[Report], analyses: Sequence[RunAnalysis] = (), scenario: "Scenario | None" = None
+    reports: Sequence[Report], analyses: Sequence[RunAnalysis] = (), scenario: Scenario | None = None
 ) -> list[str]:
     """Summarise runs of one scenario from their reports (`SimReport.to_json`) and analyses.
 
@@ -111,7 +111,7 @@ def attack_result(reports: Sequence[Report]) -> str:
     return next(_describe_attack_revenue(completed, analyses=(), scenario=None), "")
 
 
-def _resolve_per_seed(reports: Sequence[Report], scenario: "Scenario | None") -> "list[Resolved]":
+def _resolve_per_seed(reports: Sequence[Report], scenario: Scenario | None) -> list[Resolved]:
     """Return each run's plan: the scenario with the concrete liars and faults that the run's seed selects."""
     from raclette.lab.scenario.resolve import resolve_finished  # late, since that package imports this module
 
@@ -181,11 +181,15 @@ def _parameter(lie: str, name: str) -> str:
 
 
 def _describe_attack_revenue(
-    reports: Sequence[Report], analyses: Sequence[RunAnalysis], scenario: "Scenario | None"
+    reports: Sequence[Report], analyses: Sequence[RunAnalysis], scenario: Scenario | None
 ) -> Iterator[str]:
     """Compare each attacking group's share of the main chain with its hash power, over all runs that have the group."""
     # (report, lie, results of the miners with that lie), for each group of each run.
-    groups = [(report, *item) for report in reports for item in report.get("attack", {}).get("groups", {}).items()]
+    groups = [
+        (report, lie, results)
+        for report in reports
+        for lie, results in report.get("attack", {}).get("groups", {}).items()
+    ]
     for lie in dict.fromkeys(lie for _, lie, _ in groups if lie != "honest"):
         attackers = [group for _, name, group in groups if name == lie]
         shares = [group["hash_share"] for group in attackers]  # one for each run
@@ -220,7 +224,7 @@ def _describe_selfish_formula(share: float) -> str:
     return f"In the long run the formula of Eyal and Sirer gives it {low} to {high} %, depending on gamma."
 
 
-def _describe_liars(reports: Sequence[Report], plans: "Sequence[Resolved]") -> Iterator[str]:
+def _describe_liars(reports: Sequence[Report], plans: Sequence[Resolved]) -> Iterator[str]:
     """State the liars' roles and voting power, without repeating what `_describe_attack_revenue` says about them."""
     roles = roles_of(reports)
     # The sentence on revenue gives a sole mining attack's hash power, and for `POOL_ROLES` replaces that on the role.
@@ -248,7 +252,7 @@ def _describe_reorganisation(reports: Sequence[Report], analyses: Sequence[RunAn
         yield prefix_seed(f"{who} had a reorganisation of {analysis.given_up} blocks.", analysis, analyses)
 
 
-def _describe_workload(reports: Sequence[Report], scenario: "Scenario | None") -> Iterator[str]:
+def _describe_workload(reports: Sequence[Report], scenario: Scenario | None) -> Iterator[str]:
     """Describe double spends and contract calls."""
     yield from say_double_spends(reports)
     # The checker "outcomes" verifies the calls' results. An empty `checkers` selects all checkers.
@@ -259,7 +263,7 @@ def _describe_workload(reports: Sequence[Report], scenario: "Scenario | None") -
         yield from _describe_calls(scenario.workload.calls)
 
 
-def _describe_calls(calls: "Sequence[Call]") -> Iterator[str]:
+def _describe_calls(calls: Sequence[Call]) -> Iterator[str]:
     """Describe functions that both succeeded and reverted; a checker has verified the stated outcomes."""
     # function name -> outcome -> the calls as text
     functions: dict[str, dict[str, list[str]]] = {}

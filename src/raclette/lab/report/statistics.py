@@ -41,11 +41,11 @@ class Estimate(NamedTuple):
         """Return False if the data give no interval, as with one run; `low` and `high` then equal the value."""
         return not isinstance(self, _PointEstimate)
 
-    def scaled(self, factor: float, offset: float = 0.0) -> "Estimate":
+    def scaled(self, factor: float, offset: float = 0.0) -> Estimate:
         """Return the estimate times a positive factor, plus an offset."""
         return type(self)(*(factor * each + offset for each in self))
 
-    def within(self, least: float, most: float) -> "Estimate":
+    def within(self, least: float, most: float) -> Estimate:
         """Return the estimate with its interval cut to the possible range; the value stays inside the interval."""
         return self._replace(low=min(self.value, max(least, self.low)), high=max(self.value, min(most, self.high)))
 

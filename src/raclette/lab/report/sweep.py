@@ -133,7 +133,7 @@ def sweep_overview(rows: Sequence[Row], axes: Sequence[SweepAxis]) -> tuple[list
 
 def _analyse(
     rows: Sequence[Row], axes: Sequence[SweepAxis], metrics: Sequence[str], labels: Mapping[str, str]
-) -> "tuple[list[_MetricResults], list[_MetricResults], list[str]]":
+) -> tuple[list[_MetricResults], list[_MetricResults], list[str]]:
     """Return the results of all metrics, those that are shown, and the summary.
 
     Without explicit `metrics`, only the metrics that vary are shown. The summary describes the first shown metric

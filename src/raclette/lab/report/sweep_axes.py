@@ -6,7 +6,7 @@ axis varies one scenario *key* (a setting's dotted path), and may have linked ke
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.lab.figures import Axis
 from raclette.lab.report.names import key_and_unit, listed, split_label
@@ -16,7 +16,7 @@ from raclette.lab.sweep.axes import Value
 from raclette.lab.sweep.results import Row
 
 # One value for each axis of a sweep, or for each key of one axis.
-Coordinates: TypeAlias = tuple[Value, ...]
+type Coordinates = tuple[Value, ...]
 # A numeric axis is logarithmic if its ends differ by this factor and half of its values lie in its first tenth.
 _LOG_SPAN = 100
 

@@ -14,7 +14,6 @@ a position with names ("nodes = 4"), `x.tick` gives the bare values of all its s
 from collections.abc import Callable, Mapping, Sequence
 from itertools import groupby, pairwise
 from math import inf, isclose, sqrt
-from typing import TypeAlias
 
 from raclette.lab.report.distributions import student
 from raclette.lab.report.names import listed
@@ -25,7 +24,7 @@ from raclette.lab.sweep.results import Row, results_of
 from raclette.protocols import has_mining_rule
 
 # The estimate at each position (*point*) of x, in the order of the axis.
-Curve: TypeAlias = Mapping[Value, Estimate]
+type Curve = Mapping[Value, Estimate]
 
 _NO_INTERVAL = "one seed gives no interval"
 _PAYS, _LOSES, _UNDECIDED = "pays", "does not pay", "is undecided"

@@ -12,7 +12,7 @@ descriptions are written for the users' reference of scenario keys, to which "se
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated, Any, ClassVar, Literal, TypeAlias
+from typing import Annotated, Any, ClassVar, Literal
 
 from pydantic import BeforeValidator, Field
 
@@ -41,8 +41,8 @@ def _read_amount(value: Any) -> Any:
     raise ValueError(f"{quoted(value)}; accepted is a number of wei, or text as '1.5 ether'")
 
 
-Arguments: TypeAlias = Annotated[tuple[Any, ...], Tuple]  # `Tuple` converts TOML's lists
-Deployed: TypeAlias = Mapping[str, tuple[bytes, Interface]]
+Arguments = Annotated[tuple[Any, ...], Tuple]  # `Tuple` converts TOML's lists
+type Deployed = Mapping[str, tuple[bytes, Interface]]
 """Address and ABI of each contract, by name."""
 
 

@@ -15,7 +15,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from math import isqrt
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.lab.scenario.attacker import Attacker
 from raclette.lab.scenario.model import Scenario
@@ -271,7 +271,7 @@ def published(attacker: Attacker) -> dict[str, float]:
 
 # Checkers: each returns a violation's text, or ""
 
-Checker: TypeAlias = Callable[[Race], str]
+type Checker = Callable[[Race], str]
 
 
 def _common_prefix(race: Race) -> str:

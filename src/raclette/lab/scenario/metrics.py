@@ -14,7 +14,7 @@ rare events in `summary.py` too, which chooses the confidence interval. The defi
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from raclette.lab.report.run_analysis import border_pause
 from raclette.lab.scenario.summary import summarise as summarise
@@ -24,8 +24,8 @@ from raclette.primitives.units import MILLISECOND
 from raclette.sim import measures
 from raclette.sim.record import UNKNOWN, RunRecord
 
-Report: TypeAlias = Mapping[str, Any]
-Measure: TypeAlias = Callable[[Report, RunRecord], float | None]
+Report = Mapping[str, Any]
+Measure = Callable[[Report, RunRecord], float | None]
 
 
 @dataclass(frozen=True)

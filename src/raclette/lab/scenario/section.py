@@ -18,16 +18,14 @@ class ScenarioError(ConfigError):
     `path` is the key ("faults[2].node"), `said` the message, `line` 0 if unknown; `more` are further errors.
     """
 
-    def __init__(
-        self, path: str, said: str, file: str = "", line: int = 0, more: "Sequence[ScenarioError]" = ()
-    ) -> None:
+    def __init__(self, path: str, said: str, file: str = "", line: int = 0, more: Sequence[ScenarioError] = ()) -> None:
         location = f"{file}:{line}: " if file and line else f"{file}: " if file else ""
         super().__init__("\n".join([f"{location}{path}: {said}" if path else f"{location}{said}", *map(str, more)]))
         self.path, self.line = path, line
         self.said = said
         self.more = tuple(more)
 
-    def within(self, file: str, line: int) -> "ScenarioError":
+    def within(self, file: str, line: int) -> ScenarioError:
         """Return this error with its position in a file, and without `more`."""
         return ScenarioError(self.path, self.said, file, line)
 

@@ -8,11 +8,11 @@ of the hash power, "revenue" its fraction of the rewards, and "success-rate" tha
 
 from collections.abc import Mapping, Sequence
 from math import inf
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.lab.report.statistics import Estimate, mean, mean_count, mean_share, pooled_share, share
 
-Row: TypeAlias = Mapping[str, Any]
+type Row = Mapping[str, Any]
 
 # Metrics that are shares, each with its scale: 100 for a percentage, 1 for a fraction.
 _SHARE_SCALES = {

@@ -6,7 +6,7 @@ A key has its documented effect on a host unless that host lists it, or its tabl
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.lab.scenario.faults import fault_kinds
 from raclette.lab.scenario.model import Network, Scenario
@@ -38,7 +38,7 @@ class Limited:
     how: str
 
 
-Use: TypeAlias = Refused | Ignored | Limited
+Use = Refused | Ignored | Limited
 
 
 @dataclass(frozen=True)

@@ -11,12 +11,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from decimal import Decimal
 from functools import cached_property
-from typing import TypeAlias
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are, bare, parse_decimal, parse_number
 
-Value: TypeAlias = int | float | str | bool
+type Value = int | float | str | bool
 # More values on one axis are probably a typing error.
 VALUES_MAX = 100_000
 # Significant digits of interpolated values; few enough to hide rounding errors.
@@ -29,7 +28,7 @@ class Axis:
 
     key: str
     values: tuple[Value, ...]
-    linked: tuple["Axis", ...] = ()
+    linked: tuple[Axis, ...] = ()
 
     @property
     def keys(self) -> tuple[str, ...]:
@@ -85,7 +84,7 @@ def _parse_linked_axis(text: str, keys: Sequence[str], values_text: str) -> Axis
     if len(set(points)) != len(points):
         raise ConfigError(f"--over {text}: the same combination of values occurs twice; remove one")
     # Transpose the points into one axis for each key, and link the others to the first.
-    first, *others = map(Axis, keys, zip(*points, strict=True))
+    first, *others = map(Axis, keys, zip(*points, strict=True), strict=True)
     return Axis(first.key, first.values, tuple(others))
 
 

@@ -15,7 +15,7 @@ import json
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from types import TracebackType
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.text import TextError, decode, parse_json
@@ -24,7 +24,7 @@ from raclette.store.text_files import read_bytes, read_json
 from raclette.system.files import rename, sync_file
 from raclette.version import UNIDENTIFIED, software
 
-Row: TypeAlias = dict[str, Any]
+Row = dict[str, Any]
 JOURNAL, TABLE, SHEET, PLAN = "rows.jsonl", "results.parquet", "results.csv", "sweep.json"
 # Prefix for a result's column if a swept key has the same name.
 RESULT_PREFIX = "result."
@@ -106,7 +106,7 @@ class Journal:
         if not self.rows:
             self.software = []
 
-    def __enter__(self) -> "Journal":
+    def __enter__(self) -> Journal:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:

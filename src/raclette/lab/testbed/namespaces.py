@@ -78,7 +78,7 @@ class Namespaces:
         """Return the arguments to put before a command so that it runs in the node's namespace."""
         return [] if node == CONTROL else ["ip", "netns", "exec", self._namespace(node)]
 
-    def make_node(self, index: int, name: str, folder: Path, seed: bytes) -> "LocalNode | None":
+    def make_node(self, index: int, name: str, folder: Path, seed: bytes) -> LocalNode | None:
         """Return None, which tells the caller to start an ordinary local process."""
         return None
 

@@ -76,7 +76,7 @@ class RunObserver:
                     await self._listen(node, client, heads)
             await asyncio.sleep(RETRY_S)
 
-    async def _listen(self, node: int, client: RpcClient, heads: AsyncGenerator[dict[str, Any], None]) -> None:
+    async def _listen(self, node: int, client: RpcClient, heads: AsyncGenerator[dict[str, Any]]) -> None:
         """Record announced heads, and poll when quiet: heads from before the subscription are not announced."""
         while True:
             next_head = asyncio.ensure_future(anext(heads, None))

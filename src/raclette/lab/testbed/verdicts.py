@@ -63,7 +63,7 @@ class Verdicts:
         for index, node in self._nodes.items():
             try:
                 totals = await node.client.call("raclette_supply")
-            except (Unreachable, RpcError):
+            except Unreachable, RpcError:
                 continue  # the liveness check reports nodes that are down
             extra = int(totals["supply"]) - int(totals["issued"]) - genesis_supply
             if extra:
@@ -77,7 +77,7 @@ class Verdicts:
         for index, (call, transaction_hash) in enumerate(zip(calls, hashes, strict=False)):
             try:
                 receipt = await client.call("eth_getTransactionReceipt", transaction_hash)
-            except (Unreachable, RpcError):
+            except Unreachable, RpcError:
                 return  # the liveness check reports nodes that are down
             # `surprise` describes an outcome that differs from the plan, and is empty otherwise.
             mismatch = surprise(index, call, int(receipt["status"], 16) == 1) if receipt is not None else ""

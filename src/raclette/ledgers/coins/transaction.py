@@ -32,7 +32,7 @@ Source of the idea: Nakamoto, "Bitcoin: A Peer-to-Peer Electronic Cash System" (
 """
 
 from collections.abc import Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.chain.validator_registry import ROLL_ADDRESS, parse_entry
 from raclette.ledgers.bank import directory
@@ -87,7 +87,7 @@ class RollChange(NamedTuple):
 
 
 # A request that accompanies a payment.
-Request: TypeAlias = RollChange | directory.Entry
+Request = RollChange | directory.Entry
 
 
 class Spend(NamedTuple):

@@ -42,7 +42,7 @@ class Entry(NamedTuple):
         return rlp.encode([self.author, self.data])
 
     @classmethod
-    def decode(cls, record: bytes) -> "Entry":
+    def decode(cls, record: bytes) -> Entry:
         """Decode a state record. Raises DecodeError."""
         author, data = rlp.decode_list(record, 2)
         return cls(as_bytes(author, ADDRESS_BYTES), as_bytes(data))

@@ -25,7 +25,7 @@ Balances come from genesis and block rewards, and serve as stake.
 import errno
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, address, quantity
 from raclette.chain.ledger import BlockContext, Execution, Standing, StateReader, StateWriter, Transaction
@@ -62,7 +62,7 @@ from raclette.primitives.keys import ADDRESS_BYTES, checksum_address, parse_addr
 from raclette.primitives.rlp import int_to_bytes
 from raclette.primitives.text import TextError, check_depth
 
-Rule: TypeAlias = Callable[[Entry, Past], bool]
+type Rule = Callable[[Entry, Past], bool]
 """Pure function that returns whether an entry may follow the earlier ones."""
 
 # Maximum total of genesis balances. Even after 2**64 blocks with a reward of 2**128 each, a balance fits 256 bits.
@@ -290,7 +290,7 @@ class Data:
             if isinstance(shortage, MemoryError):
                 raise
             is_valid, cause = False, f": it needs {shortage}"
-        except (MachineRefuses, RecursionError, StoreDamaged, StoreRefused):
+        except MachineRefuses, RecursionError, StoreDamaged, StoreRefused:
             raise  # a failure of this computer or its store must not decide validity
         except Undecided:
             return _UNDECIDED

@@ -16,7 +16,7 @@ from typing import overload
 from raclette.chain.ledger import StateReader, StateWriter
 from raclette.chain.state_records import decodes_record
 from raclette.ledgers.data.entry import Entry
-from raclette.ledgers.user_code import GuardedState, Result
+from raclette.ledgers.user_code import GuardedState
 from raclette.primitives import rlp
 from raclette.primitives.keys import ADDRESS_BYTES
 from raclette.primitives.rlp import as_bytes, bytes_to_int, int_to_bytes
@@ -60,7 +60,7 @@ class Past(Sequence[Entry]):
             entry, link = self._entry_and_link(link - 1)
             yield entry
 
-    def read(self, reader: Callable[..., Result], *arguments: object) -> Result:
+    def read[Result](self, reader: Callable[..., Result], *arguments: object) -> Result:
         """Return `reader(state, *arguments)`.
 
         While a rule runs, the state is a `GuardedState`, which charges each access against the rule's limit on work.

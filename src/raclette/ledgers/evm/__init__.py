@@ -34,14 +34,14 @@ traits = Traits(
 )
 
 
-def make_ledger(chain_id: int, **options: Any) -> "Ledger":
+def make_ledger(chain_id: int, **options: Any) -> Ledger:
     """Create an `Evm` ledger. Raises ConfigError."""
     from raclette.ledgers.evm.ledger import Evm
 
     return Evm(chain_id, **options)
 
 
-def sample_transactions(genesis: "Genesis", demand: "Demand") -> list[bytes]:
+def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
     """Sign a workload: the calls that `demand` lists, or else random transactions on the sample market."""
     from raclette.ledgers.evm import samples
 

@@ -13,7 +13,7 @@ implement it. A *fork* is one of Ethereum's rule sets, such as Paris or Osaka.
 """
 
 from collections.abc import Mapping
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import NamedTuple, Protocol
 
 from raclette.chain.receipt import Log as Log
 from raclette.chain.receipt import Move as Move
@@ -149,7 +149,7 @@ class Reader(Protocol):
         """Return the hash of one of the previous 256 blocks."""
 
 
-Refusal: TypeAlias = str
+Refusal = str
 """Reason code, such as "nonce-too-low", why a transaction cannot come next in the block. The state is unchanged."""
 
 

@@ -110,7 +110,7 @@ def best_machine() -> MachineFactory:
         # Try both steps that can fail: compiling the interpreter, and mapping its memory.
         kernels()
         MachineMemory.take().give_back()
-    except (CodeUnavailable, OSError):
+    except CodeUnavailable, OSError:
         return machine_called("plain")
     return native
 

@@ -51,7 +51,7 @@ def proven_sources(code: bytes, metadata: str, sources: Mapping[str, str]) -> di
     try:
         listed = orjson.loads(metadata)["sources"]
         digest_by_name = {name: str(entry.get("keccak256")) for name, entry in listed.items()}
-    except (ValueError, KeyError, AttributeError, TypeError):
+    except ValueError, KeyError, AttributeError, TypeError:
         return {}
     return {name: by_digest[digest] for name, digest in digest_by_name.items() if digest in by_digest}
 
@@ -68,7 +68,7 @@ def name_and_abi_of(metadata: str) -> tuple[str, list[Any]]:
         parsed = orjson.loads(metadata)
         name = next(iter(parsed["settings"]["compilationTarget"].values()))  # {source file: contract name}
         abi = parsed["output"]["abi"]
-    except (ValueError, KeyError, AttributeError, TypeError, StopIteration):
+    except ValueError, KeyError, AttributeError, TypeError, StopIteration:
         return "", []
     return (name, abi) if isinstance(name, str) and isinstance(abi, list) else ("", [])
 

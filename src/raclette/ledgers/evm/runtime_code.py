@@ -40,7 +40,7 @@ class RuntimePattern(NamedTuple):
     constructor_end: int = 0
 
     @classmethod
-    def of(cls, creation: bytes, runtime: bytes = b"") -> "RuntimePattern":
+    def of(cls, creation: bytes, runtime: bytes = b"") -> RuntimePattern:
         """Return the pattern of a contract. `runtime` is empty if its file has only the creation code."""
         is_vyper = _VYPER_VERSION_KEY in creation
         if is_vyper and not runtime:

@@ -183,7 +183,7 @@ class SimulatedCalls(ABC):
         state: StateWriter,
         *,
         strict: bool,
-        watcher: "ExecutionObserver | None" = None,
+        watcher: ExecutionObserver | None = None,
     ) -> Result:
         """Execute like `call` and write the changes. Raises Refused before writing.
 
@@ -210,7 +210,7 @@ class SimulatedCalls(ABC):
         state: StateWriter,
         *,
         strict: bool,
-        watcher: "ExecutionObserver | None" = None,
+        watcher: ExecutionObserver | None = None,
     ) -> Result:
         """Execute a simulated transaction of any sender, charge the fee that it offers and write the changes.
 
@@ -249,9 +249,7 @@ class SimulatedCalls(ABC):
         write_changes(machine.changes(), state)
         return results
 
-    def _watched_machine(
-        self, context: BlockContext, state: StateReader, watcher: "ExecutionObserver | None"
-    ) -> Machine:
+    def _watched_machine(self, context: BlockContext, state: StateReader, watcher: ExecutionObserver | None) -> Machine:
         """Create an interpreter: the plain one if there is a watcher, since only it supports tracing."""
         if watcher is None:
             return self.machine(context, state)
@@ -267,7 +265,7 @@ class SimulatedCalls(ABC):
         return restrict_creations(machine, self.permission_rules, state)  # enforces who may deploy contracts
 
     def _call_free(
-        self, message: Message, context: BlockContext, state: StateReader, watcher: "ExecutionObserver | None" = None
+        self, message: Message, context: BlockContext, state: StateReader, watcher: ExecutionObserver | None = None
     ) -> tuple[Result, Machine]:
         """Check and execute a message as `call` describes. Return the result and the machine that holds the changes."""
         message = message._replace(free=True)

@@ -23,7 +23,7 @@ the ledger's rules, which the genesis parameter `rules` selects.
 """
 
 from collections.abc import Sequence
-from typing import NamedTuple, TypeAlias, assert_never
+from typing import NamedTuple, assert_never
 
 from raclette.chain.transaction import AccessList, intrinsic_gas, sign_transaction
 from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS
@@ -90,7 +90,7 @@ class Reveal(NamedTuple):
     salt: bytes
 
 
-Action: TypeAlias = Open | Enrol | Vote | Commit | Reveal
+Action = Open | Enrol | Vote | Commit | Reveal
 # At index n - 1, both tables describe action n: its class, and how many fields follow its number. The numbers are in
 # signed transactions, so only append. `_KINDS.index` finds the first `Open`; the second is action `_OPEN_TIMED`.
 _KINDS: tuple[type[Action], ...] = (Open, Enrol, Vote, Commit, Reveal, Open)

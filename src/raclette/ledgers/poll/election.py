@@ -60,7 +60,7 @@ class Election(NamedTuple):
             return VOTING
         return REVEALING if position < self.reveals else CLOSED
 
-    def started(self, time: int) -> "Election":
+    def started(self, time: int) -> Election:
         """Return this timed election as it is stored when a block at `time` creates it.
 
         Voting begins at once, so `opens` becomes 0. If the block is later than the requested `opens`, both ends move by

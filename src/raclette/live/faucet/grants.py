@@ -45,7 +45,7 @@ class Grant:
         )
 
     @classmethod
-    def decode(cls, data: bytes) -> "Grant":
+    def decode(cls, data: bytes) -> Grant:
         """Decode a stored grant. Raises DecodeError."""
         at, address, amount, network, raw = rlp.decode_list(data, 5)  # a list of exactly five fields
         return cls(

@@ -19,7 +19,7 @@ Source: FIPS 180-4, sections 4.1.2, 5.3.3 and 6.2.2.
 
 from collections.abc import Callable, Sequence
 from enum import IntEnum
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from llvmlite import ir
 
@@ -68,7 +68,7 @@ class Value(NamedTuple):
     content: int | ir.Value
 
 
-State: TypeAlias = Sequence[Value]
+type State = Sequence[Value]
 
 
 def constant(word: int) -> Value:

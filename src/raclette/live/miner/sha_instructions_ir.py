@@ -12,7 +12,6 @@ Source: Intel SHA Extensions, 2013.
 """
 
 from collections.abc import Sequence
-from typing import TypeAlias
 
 from llvmlite import ir
 
@@ -21,7 +20,7 @@ from raclette.live.miner.sha256_ir import FUNCTION, INITIAL_STATE, ROUND_CONSTAN
 _WORD, _LONG = ir.IntType(WORD_BITS), ir.IntType(64)
 _FOUR = ir.VectorType(_WORD, 4)
 # (ABEF, CDGH), as Intel names them: from the highest element down, so A is element 3 of the first vector.
-State: TypeAlias = tuple[ir.Value, ir.Value]
+type State = tuple[ir.Value, ir.Value]
 
 
 def _constant(*words: int) -> ir.Constant:

@@ -58,7 +58,7 @@ class PeerEntry:
         )
 
     @classmethod
-    def decode(cls, data: bytes, chain_id: int) -> "PeerEntry":
+    def decode(cls, data: bytes, chain_id: int) -> PeerEntry:
         """Decode a stored entry. Raises PeerFault."""
         record, listed, seen = rlp.decode_list(data, 3)
         message = wire.PeerRecord()

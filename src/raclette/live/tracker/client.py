@@ -599,7 +599,7 @@ def _read_policy(text: str) -> NeighbourPolicy | None:
     """Return a tracker's policy; None if it names none, or one of a later release."""
     try:
         return NeighbourPolicy.parse(text)
-    except (ConfigError, ValueError):  # ValueError: a number of thousands of digits
+    except ConfigError, ValueError:  # ValueError: a number of thousands of digits
         return None
 
 

@@ -21,7 +21,7 @@ took it while the record is kept. Names can therefore be squatted; for payments,
 """
 
 from dataclasses import dataclass, field, replace
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from raclette.engine.effects import SetTimer
 from raclette.live import wire_pb2 as wire
@@ -117,7 +117,7 @@ class Fired(NamedTuple):
     name: str
 
 
-TrackerEvent: TypeAlias = Started | LinkUp | LinkDown | Received | Fired
+type TrackerEvent = Started | LinkUp | LinkDown | Received | Fired
 
 
 class Send(NamedTuple):
@@ -147,7 +147,7 @@ class LogEvent(NamedTuple):
     detail: dict[str, Any]
 
 
-TrackerEffect: TypeAlias = Write | Send | Fault | Dial | SetTimer | LogEvent
+type TrackerEffect = Write | Send | Fault | Dial | SetTimer | LogEvent
 
 
 @dataclass(slots=True)

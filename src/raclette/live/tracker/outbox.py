@@ -13,7 +13,7 @@ take `now` (ns) update the entries and end in `_send_due`, so any of them may al
 from collections.abc import Sequence
 from dataclasses import dataclass
 from heapq import heapify, heappop, heappush
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.engine.effects import SetTimer
 from raclette.primitives import rlp
@@ -54,7 +54,7 @@ class AnyPeers(NamedTuple):
     peers: int
 
 
-Destination: TypeAlias = bytes | AnyPeers  # bytes: the node id of one particular peer
+type Destination = bytes | AnyPeers  # bytes: the node id of one particular peer
 
 
 class Write(NamedTuple):
@@ -78,7 +78,7 @@ class Dropped(NamedTuple):
     reason: str
 
 
-OutboxEffect: TypeAlias = Write | Dispatch | Dropped | SetTimer
+type OutboxEffect = Write | Dispatch | Dropped | SetTimer
 
 
 @dataclass(slots=True)
@@ -113,7 +113,7 @@ class Entry:
         )
 
     @classmethod
-    def decode(cls, content_hash: bytes, data: bytes) -> "Entry":
+    def decode(cls, content_hash: bytes, data: bytes) -> Entry:
         """Decode a stored entry. Raises DecodeError."""
         one, peer, count, payload, created, acknowledged = rlp.decode_list(data, 6)
         destination: Destination = as_bytes(peer) if bytes_to_int(one) else AnyPeers(bytes_to_int(count, size_max=4))

@@ -23,7 +23,7 @@ class NeighbourPolicy(NamedTuple):
     fanout: int = 0
 
     @classmethod
-    def parse(cls, text: str) -> "NeighbourPolicy":
+    def parse(cls, text: str) -> NeighbourPolicy:
         """Parse "all", "third" or "fanout:8". Raises ConfigError."""
         kind, _, count = text.partition(":")
         if kind in ("all", "third") and not count:

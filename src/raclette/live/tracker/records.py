@@ -73,7 +73,7 @@ class PeerRecord:
         hosts = hosts_to_dial(self.host, self.seen_at, tracker_host) if self.host else ()
         return tuple(PeerAddress(self.node_id, host, self.port) for host in hosts)
 
-    def signed(self, signer: Signer) -> "PeerRecord":
+    def signed(self, signer: Signer) -> PeerRecord:
         """Return a copy with the signature."""
         return replace(self, signature=signer.sign(self.digest))
 
@@ -92,7 +92,7 @@ class PeerRecord:
         )
 
     @classmethod
-    def from_wire(cls, message: wire.PeerRecord, chain_id: int, verifier: Verifier = _VERIFIER) -> "PeerRecord":
+    def from_wire(cls, message: wire.PeerRecord, chain_id: int, verifier: Verifier = _VERIFIER) -> PeerRecord:
         """Decode a record and verify its shape, chain and signature. Raises PeerFault."""
         if message.chain_id != chain_id:
             raise PeerFault("wrong-chain", f"a record of chain {message.chain_id}")

@@ -13,7 +13,7 @@ Each `encode_*` function returns a frame's payload. `decode_control` turns an un
 below, and checks only its form. `check_greeting` then decides whether a hello fits our chain and the connection.
 """
 
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 from unicodedata import category
 
 from google.protobuf.message import DecodeError as ProtobufError
@@ -79,7 +79,7 @@ class GetSnapshot(NamedTuple):
     length: int
 
 
-Control: TypeAlias = Greeting | Ping | Pong | Goodbye | GetGenesis | GetSnapshot
+type Control = Greeting | Ping | Pong | Goodbye | GetGenesis | GetSnapshot
 
 
 def encode_hello(hello: PeerHello, chain: ChainIdentity) -> bytes:

@@ -103,25 +103,25 @@ class LinkOwner(Protocol):
     chain: ChainIdentity
     limits: TransportLimits
 
-    def admit(self, link: "Link") -> bool:
+    def admit(self, link: Link) -> bool:
         """Admit a link after a valid hello; return whether its peer is newly linked. Raises PeerFault."""
 
-    def network_wait(self, link: "Link", size: int) -> float:
+    def network_wait(self, link: Link, size: int) -> float:
         """Charge `size` received bytes to the link's network; return the seconds to pause reading, if positive."""
 
     def file_part(self, peer: bytes, request: GetGenesis | GetSnapshot) -> tuple[float, bytes]:
         """Return the seconds to wait and an encoded part of the genesis file or a snapshot. Raises PeerFault."""
 
-    def on_link_up(self, link: "Link") -> None:
+    def on_link_up(self, link: Link) -> None:
         """Handle a newly linked peer."""
 
-    def on_link_frame(self, link: "Link", tag: int, payload: bytes) -> None:
+    def on_link_frame(self, link: Link, tag: int, payload: bytes) -> None:
         """Handle a frame that is not the transport's own. Raises PeerFault."""
 
-    def on_link_fault(self, link: "Link", fault: PeerFault) -> None:
+    def on_link_fault(self, link: Link, fault: PeerFault) -> None:
         """Handle a protocol violation on an established link, which closes afterwards."""
 
-    def on_link_closed(self, link: "Link") -> None:
+    def on_link_closed(self, link: Link) -> None:
         """Handle a closed link; `link.reason` says why."""
 
 
@@ -285,14 +285,14 @@ class Link(asyncio.Protocol):
             self._schedule_pump()
         return True
 
-    def take_over(self, older: "Link") -> None:
+    def take_over(self, older: Link) -> None:
         """Take over the queued frames and the paused state of an `older` link."""
         self.lanes = older.lanes
         if older._paused & _PAUSED_BY_HOST:
             self.pause()
         self._schedule_pump()
 
-    def yield_to(self, older: "Link") -> None:
+    def yield_to(self, older: Link) -> None:
         """Retire right after the hello, because an `older` link has won the tie-break; share its paused state."""
         if older._paused & _PAUSED_BY_HOST:
             self.pause()

@@ -45,7 +45,7 @@ class NameLookups:
             del self._lookups[host]
         return lookup.result()
 
-    def _begin(self, host: str) -> "Future[list[str]]":
+    def _begin(self, host: str) -> Future[list[str]]:
         if len(self._lookups) >= LOOKUPS_MAX:
             self._lookups = {name: lookup for name, lookup in self._lookups.items() if not lookup.done()}
         if len(self._lookups) >= LOOKUPS_MAX:
@@ -59,7 +59,7 @@ class NameLookups:
         return lookup
 
 
-def _look_up(host: str, lookup: "Future[list[str]]") -> None:
+def _look_up(host: str, lookup: Future[list[str]]) -> None:
     try:
         results = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
         lookup.set_result(list(dict.fromkeys(socket.getnameinfo(address, NUMERIC)[0] for *_, address in results)))

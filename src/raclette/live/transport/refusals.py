@@ -7,7 +7,6 @@ in its last frame, the *goodbye*. A mismatch's detail names "their" value and "o
 
 import re
 from collections import OrderedDict
-from typing import TypeAlias
 
 from raclette.live.transport.contract import ChainIdentity, PeerAddress
 from raclette.live.transport.limits import TRANSPORT_VERSION
@@ -29,9 +28,9 @@ REMEMBERED_MAX = 4_096
 _ADDRESSES_MAX = 8
 
 # (their value, our value)
-Difference: TypeAlias = tuple[str, str]
+type Difference = tuple[str, str]
 # The dialled address, or None for inbound connections -> its last reason.
-_Reasons: TypeAlias = dict[PeerAddress | None, str]
+type _Reasons = dict[PeerAddress | None, str]
 
 
 class RefusalMemory:

@@ -23,7 +23,7 @@ The caller names two sets of peers that get more time, since their answer may al
 
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Container, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.chain.block import BLOCK_BYTES_MAX, Block
 from raclette.chain.compact import Reassembly, Stage
@@ -66,7 +66,7 @@ ATTEMPTS_MAX = 8
 
 
 # Pairs of (index in the block, transaction).
-Items: TypeAlias = tuple[tuple[int, Transaction], ...]
+type Items = tuple[tuple[int, Transaction], ...]
 
 
 class Waiting(NamedTuple):
@@ -100,7 +100,7 @@ class Ready(NamedTuple):
 
 
 # None means that the caller has nothing to do.
-Step: TypeAlias = Ask | Wait | Ready | None
+type Step = Ask | Wait | Ready | None
 
 
 class _Offer:

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 BYZANTINE_DIVISOR = 3
 
 
-def facts_of(node: "Node") -> Facts:
+def facts_of(node: Node) -> Facts:
     """Collect the node's facts. The host, which does its I/O, adds time, disk, failed connections and peers' names."""
     engine, links, me = node.engine, node.links, node.node_id
     voters = engine.validators() if engine.needs_certificate else ()
@@ -129,7 +129,7 @@ def facts_of(node: "Node") -> Facts:
     return facts if engine.needs_certificate else _with_gossiping_voters(node, facts, report)
 
 
-def _with_gossiping_voters(node: "Node", facts: Facts, report: HealthReport) -> Facts:
+def _with_gossiping_voters(node: Node, facts: Facts, report: HealthReport) -> Facts:
     """Add which voters are missing, if this node votes on mined blocks, as under `ballot`.
 
     Such votes also travel by gossip, and a holder need not run a node. So only a voter whose link has ended is missing.
@@ -148,7 +148,7 @@ def _with_gossiping_voters(node: "Node", facts: Facts, report: HealthReport) -> 
     )
 
 
-def _report_and_seats(node: "Node", voters: tuple[bytes, ...]) -> tuple[HealthReport, Mapping[bytes, int]]:
+def _report_and_seats(node: Node, voters: tuple[bytes, ...]) -> tuple[HealthReport, Mapping[bytes, int]]:
     """Return the engine's report for the current term, and the seats of each of the `voters`."""
     if node.terms is not None:
         term = node.terms.engine.terms.current
@@ -157,17 +157,17 @@ def _report_and_seats(node: "Node", voters: tuple[bytes, ...]) -> tuple[HealthRe
     return report, {voter: 1 if report.seats is None else report.seats.get(voter, 0) for voter in voters}
 
 
-def _lowest_unpruned(node: "Node") -> int:
+def _lowest_unpruned(node: Node) -> int:
     """Return the lowest block that a peer with a longer chain has not pruned; 0 without such a peer."""
     return min((status.first for status in node.links.reports() if status.height > node.chain.head.number), default=0)
 
 
-def _has_stake(node: "Node") -> bool:
+def _has_stake(node: Node) -> bool:
     """Return whether the chain has validators, and any of its registered members has stake."""
     return bool(node.engine.validators()) and any(member.stake for member in node.chain.members(node.chain.head.hash))
 
 
-def _open_reset(node: "Node", term: Term) -> OpenReset | None:
+def _open_reset(node: Node, term: Term) -> OpenReset | None:
     """Return the reset that lies ahead, or else the one that began `term` if that term has no final block yet."""
     if node.terms is not None and (ahead := node.reset_ahead) is not None:
         reset = OpenReset(ahead.record.number, ahead.header.number, is_reached=False)
@@ -191,7 +191,7 @@ def _role(engine: TermsEngine, me: bytes, now: int) -> str:
     return "removed" if any(me in term.record.validators for term in engine.terms.all) else "follower"
 
 
-def credible_height(node: "Node") -> int:
+def credible_height(node: Node) -> int:
     """Return the best chain height that this node has evidence for; at least its own.
 
     Evidence is the operator's trusted block, checked headers, or the highest claim left after skipping possible lies.
@@ -213,7 +213,7 @@ def credible_height(node: "Node") -> int:
     return max([node.chain.head.number, node.sync.highest(), trusted, *heights[ignored : ignored + 1]])
 
 
-def evidence_of(node: "Node", now: int = 0) -> HeightEvidence:
+def evidence_of(node: Node, now: int = 0) -> HeightEvidence:
     """Collect what the node knows of later blocks at the time `now`, or else at the time of its last event."""
     now, safe, (seats, quorum) = max(now, node.out.now), node.view.safe, seats_and_quorum(node.engine)
     # A follower need not be linked with any validator, so for it all validators count as reached.
@@ -230,7 +230,7 @@ def evidence_of(node: "Node", now: int = 0) -> HeightEvidence:
     )
 
 
-def _is_outrun(node: "Node", seats: Mapping[bytes, int]) -> bool:
+def _is_outrun(node: Node, seats: Mapping[bytes, int]) -> bool:
     """Return whether the validators that show a later term outweigh what may be Byzantine, or the other linked ones."""
     ahead = () if node.terms is None else node.terms.peers_ahead(node.chain.finalized.number)
     weight = sum(seats.get(peer, 0) for peer in ahead)
@@ -238,7 +238,7 @@ def _is_outrun(node: "Node", seats: Mapping[bytes, int]) -> bool:
     return weight > 0 and weight > min((sum(seats.values()) - 1) // BYZANTINE_DIVISOR, linked - weight)
 
 
-def _heights_of(node: "Node") -> HeightEvidence:
+def _heights_of(node: Node) -> HeightEvidence:
     """Estimate the chain's height in three grades, `known` <= `believed` <= `claimed`.
 
     `known` rests on sync, the operator or enough validators. `claimed` also accepts a height that all peers claim.

@@ -16,7 +16,6 @@ Blocks are only pushed or announced. A *lane* is one of a link's send queues. `L
 
 from collections.abc import Callable, Sequence
 from itertools import accumulate
-from typing import TypeAlias
 
 from raclette.gossip.events import (
     Deliver,
@@ -46,7 +45,7 @@ from raclette.node.peers.pulls import LARGE_BYTES, TICK, WINDOW_BYTES, Pulls
 from raclette.node.wire import IDS_PER_FRAME_MAX, Announced, encode_announcement, encode_gone
 
 # Maps ids to pairs of (frame with their payloads, kind for traffic statistics). Ids no longer held are left out.
-Payloads: TypeAlias = Callable[[Sequence[bytes]], list[tuple[bytes, str]]]
+type Payloads = Callable[[Sequence[bytes]], list[tuple[bytes, str]]]
 
 # The node routes the timers of OWNER to `GossipHandler.fired`.
 OWNER, PULL_TIMER = "gossip", "pulls"

@@ -145,7 +145,7 @@ class _Record:
         return rlp.encode([int_to_bytes(field) for field in fields])
 
     @classmethod
-    def decode(cls, data: bytes) -> "_Record":
+    def decode(cls, data: bytes) -> _Record:
         points, since, banned_until, bans = (bytes_to_int(item, size_max=8) for item in rlp.decode_list(data, 4))
         return cls(points, since, banned_until, bans)
 

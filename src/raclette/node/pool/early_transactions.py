@@ -14,7 +14,6 @@ from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
-from typing import TypeAlias
 
 from raclette.chain.ledger import Transaction
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE
@@ -29,7 +28,7 @@ QUEUE_FAILURES_MAX = 16
 # Offers (peer, transaction) to the pool, and returns (cause, is costly). The cause is None if the transaction is
 # *settled*: accepted, already known or refused for good. A *costly* attempt verified proofs, or checked a new
 # transaction without making the pool larger.
-Attempt: TypeAlias = Callable[[bytes, Transaction], tuple[bytes | None, bool]]
+type Attempt = Callable[[bytes, Transaction], tuple[bytes | None, bool]]
 
 
 @dataclass(slots=True)

@@ -3,7 +3,7 @@
 The timer effects are the same as those of consensus engines.
 """
 
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.chain.block import Block
 from raclette.engine.effects import CancelTimer, SetTimer
@@ -38,4 +38,4 @@ class Penalise(NamedTuple):
     reason: str
 
 
-SyncEffect: TypeAlias = Ask | Import | Penalise | SetTimer | CancelTimer
+type SyncEffect = Ask | Import | Penalise | SetTimer | CancelTimer

@@ -19,8 +19,6 @@ our head. A peer can lose standing in five ways, several at once:
 Times are in nanoseconds on the clock of `now`; a time of 0 means no wait.
 """
 
-from typing import TypeAlias
-
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX
 from raclette.primitives.units import SECOND
@@ -38,7 +36,7 @@ HEADERS_MIN = 16
 FAILURES_BEFORE_SILENT = 2
 
 # What a status claims: head hash, height, the chain's weight for fork choice, height of the last final block.
-Claim: TypeAlias = tuple[bytes, int, int, int]
+type Claim = tuple[bytes, int, int, int]
 
 
 def _backoff_ns(failures: int, limits: SyncLimits) -> int:

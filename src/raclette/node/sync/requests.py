@@ -25,7 +25,6 @@ Peers are node ids, and times are in nanoseconds.
 from collections import OrderedDict
 from collections.abc import Callable, Collection, Container, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from raclette.engine.effects import SetTimer
 from raclette.node.host import FRAME_BYTES_MAX
@@ -35,7 +34,7 @@ from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.peers import SyncPeer
 from raclette.primitives.slow_links import time_to_carry
 
-Effects: TypeAlias = tuple[SyncEffect, ...]
+type Effects = tuple[SyncEffect, ...]
 
 # The timer whose firing is one tick.
 TICK_TIMER = "listen"

@@ -11,7 +11,6 @@ answer is 6, 7, 8', 9'. Limits cut it at the end, and the client asks again for 
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain as joined
 from itertools import islice
-from typing import TypeAlias, TypeVar
 
 from raclette.chain.header import EncodedHeader, Header
 from raclette.engine.contract import ChainView
@@ -26,9 +25,8 @@ from raclette.node.sync.messages import (
     Headers,
 )
 
-T = TypeVar("T")
 # (first block number, count) -> canonical headers with their certificates.
-ReadHeaders: TypeAlias = Callable[[int, int], Iterable[tuple[Header | EncodedHeader, bytes]]]
+type ReadHeaders = Callable[[int, int], Iterable[tuple[Header | EncodedHeader, bytes]]]
 
 # The most blocks that the server walks back from a target on a side branch. If it meets neither a canonical block nor
 # one of the locator by then, the answer is empty.
@@ -142,7 +140,7 @@ def encoded_bodies(read: Callable[[bytes], bytes | None], ask: GetBodies) -> lis
     return list(_fitting((block_hash, body, len(body)) for block_hash, body in bodies if body is not None))
 
 
-def _fitting(items: Iterable[tuple[bytes, T, int]]) -> Iterator[tuple[bytes, T]]:
+def _fitting[T](items: Iterable[tuple[bytes, T, int]]) -> Iterator[tuple[bytes, T]]:
     """Yield (hash, body) for the first (hash, body, size) items that fit into an answer; the first always fits."""
     bytes_left = ANSWER_BYTES_MAX
     for block_hash, body, size in items:

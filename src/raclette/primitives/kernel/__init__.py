@@ -19,19 +19,17 @@ the type checker: the compiler replaces their calls, and a call from Python rais
 """
 
 from collections.abc import Callable, Iterator
-from typing import ClassVar, NamedTuple, TypeAlias, TypeVar
+from typing import ClassVar, NamedTuple
 
-u8: TypeAlias = int
-u32: TypeAlias = int
-u64: TypeAlias = int
-u128: TypeAlias = int
-u256: TypeAlias = int
-u512: TypeAlias = int
+u8 = int
+u32 = int
+u64 = int
+u128 = int
+u256 = int
+u512 = int
 
 # Width in bits by the name that annotations use.
 WIDTHS = {"bool": 1, "u8": 8, "u32": 32, "u64": 64, "u128": 128, "u256": 256, "u512": 512}
-
-F = TypeVar("F", bound=Callable[..., object])
 
 
 class Field(NamedTuple):
@@ -68,19 +66,19 @@ class Record:
         return _compiled_only()
 
 
-def exported(function: F) -> F:
+def exported[F: Callable[..., object]](function: F) -> F:
     """Mark a function as callable from Python."""
     function.__dict__["exported"] = True
     return function
 
 
-def inline(function: F) -> F:
+def inline[F: Callable[..., object]](function: F) -> F:
     """Mark a function as always inlined."""
     function.__dict__["inline"] = True
     return function
 
 
-def apart(function: F) -> F:
+def apart[F: Callable[..., object]](function: F) -> F:
     """Mark a function as never inlined, so that loops around it stay small."""
     function.__dict__["apart"] = True
     return function

@@ -80,11 +80,11 @@ class Candidate:
         """Return the signatures in the parent's certificate."""
         return self.proof
 
-    def vouched(self, certificate_of: Callable[[bytes], bytes]) -> "Candidate":
+    def vouched(self, certificate_of: Callable[[bytes], bytes]) -> Candidate:
         """Return a copy for encoding, with the parent's certificate that this node has stored, if any (BAL-12)."""
         return replace(self, certificate=certificate_of(self.header.parent_hash), proof=())
 
-    def with_block(self, block: Block) -> "Candidate":
+    def with_block(self, block: Block) -> Candidate:
         """Return a copy with the body attached. Raises Misuse if it belongs to another header."""
         if block.hash != self.header.hash:
             raise Misuse("with_block got the wrong block; pass the block whose header this message contains")

@@ -116,7 +116,7 @@ class Parameters(ProtocolParameters):
         return value
 
     @model_validator(mode="after")
-    def _check_consistency(self) -> "Parameters":
+    def _check_consistency(self) -> Parameters:
         if not self.quorum:
             raise ValueError("quorum is empty; give a fraction such as '2/3'")
         if self.sample and self.sample < self.transactions_max:

@@ -34,7 +34,7 @@ class Entry(Linked):
 
     __slots__ = ("children", "hash", "number", "parent", "total", "weight")
 
-    def __init__(self, header: Header, parent: "Entry | None") -> None:
+    def __init__(self, header: Header, parent: Entry | None) -> None:
         self.hash = header.hash
         self.number = header.number
         self.parent = parent

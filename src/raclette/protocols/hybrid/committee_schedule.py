@@ -48,7 +48,7 @@ class Day:
         """Return the total seats of these distinct nodes."""
         return sum(self.weights.get(node_id, 0) for node_id in nodes)
 
-    def entry(self, number: int, block_hash: bytes, *, ends: bool) -> "Entry":
+    def entry(self, number: int, block_hash: bytes, *, ends: bool) -> Entry:
         """Return the entry that members sign for a block of the log."""
         return Entry(self.number, number, block_hash, ends, self.snail_hash)
 
@@ -82,7 +82,7 @@ class StoredLinks(NamedTuple):
     name: bytes
     before: bytes
     jump: bytes
-    load: Callable[[bytes], "EndedDay | None"]
+    load: Callable[[bytes], EndedDay | None]
 
 
 class EndedDay:
@@ -94,7 +94,7 @@ class EndedDay:
 
     __slots__ = ("_before", "_jump", "day", "end", "same_since", "stored")
 
-    def __init__(self, day: Day, end: End, before: "EndedDay | None" = None) -> None:
+    def __init__(self, day: Day, end: End, before: EndedDay | None = None) -> None:
         self.day = day
         self.end = end
         self.same_since: int = day.number
@@ -113,12 +113,12 @@ class EndedDay:
                 self._jump = far
 
     @property
-    def before(self) -> "EndedDay | None":
+    def before(self) -> EndedDay | None:
         """The day that ended before this one."""
         return self._before if self.stored is None else self.stored.load(self.stored.before)
 
     @property
-    def jump(self) -> "EndedDay | None":
+    def jump(self) -> EndedDay | None:
         """An earlier day, often far earlier."""
         return self._jump if self.stored is None else self.stored.load(self.stored.jump)
 

@@ -102,7 +102,7 @@ class DayView:
     wait for that, so here the last ordered block is both head and final.
     """
 
-    def __init__(self, run: "DayRun", chain: ChainView) -> None:
+    def __init__(self, run: DayRun, chain: ChainView) -> None:
         self._run = run
         self._chain = chain
         self.chain_id = _signing_domain(chain.chain_id, run.day)

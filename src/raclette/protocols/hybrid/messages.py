@@ -16,7 +16,7 @@ are rules of spec/hybrid.md.
 
 from dataclasses import dataclass, replace
 from functools import cache
-from typing import ClassVar
+from typing import ClassVar, cast
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -106,7 +106,7 @@ class DailyBlock:
         """Return the inner message's signatures."""
         return self.inner.claims()
 
-    def with_block(self, block: Block) -> "DailyBlock":
+    def with_block(self, block: Block) -> DailyBlock:
         """Return a copy with the body attached to wrapper and inner message."""
         inner = self.inner.with_block(block) if carries_block(self.inner) else self.inner
         return replace(self, inner=inner, block=block)
@@ -118,15 +118,14 @@ def _class_for_kind(base: type, kind: str) -> type:
     return type(base.__name__, (base,), {"kind": kind, "__slots__": ()})
 
 
-def wrap(day: Day, payload: bytes, inner: Message) -> "Daily | DailyBlock":
+def wrap(day: Day, payload: bytes, inner: Message) -> Daily | DailyBlock:
     """Wrap an inner message for the wire; `payload` is its inner encoding."""
-    wrapped: Daily | DailyBlock
     if carries_block(inner):
         carried = inner.header, inner.block
-        wrapped = _class_for_kind(DailyBlock, inner.kind)(day.number, day.snail_hash, payload, inner, *carried)
-    else:
-        wrapped = _class_for_kind(Daily, inner.kind)(day.number, day.snail_hash, payload, inner)
-    return wrapped
+        return cast(
+            DailyBlock, _class_for_kind(DailyBlock, inner.kind)(day.number, day.snail_hash, payload, inner, *carried)
+        )
+    return cast(Daily, _class_for_kind(Daily, inner.kind)(day.number, day.snail_hash, payload, inner))
 
 
 @dataclass(frozen=True, slots=True)
@@ -196,7 +195,7 @@ class SnailBlock:
 
     kind: ClassVar[str] = "snail-block"
 
-    block: "Block"
+    block: Block
     proof: tuple[Claim, ...]
 
     @property

@@ -186,7 +186,7 @@ class Parameters(ProtocolParameters):
         raise ValueError(f"accepted: {', '.join(inner_protocols())}")
 
     @model_validator(mode="after")
-    def _fruits_can_be_fresh(self) -> "Parameters":
+    def _fruits_can_be_fresh(self) -> Parameters:
         # A new fruit names a block that is already `stable_depth` deep, which uses up that much of its `freshness`. The
         # factor 2 leaves miners at least as many blocks again to include the fruit.
         if self.fruits and self.freshness < 2 * self.stable_depth:
@@ -197,7 +197,7 @@ class Parameters(ProtocolParameters):
         return self
 
     @model_validator(mode="after")
-    def _complaints_are_heard(self) -> "Parameters":
+    def _complaints_are_heard(self) -> Parameters:
         if self.election_interval and "complain_ms" in self.model_fields_set:
             raise ValueError(
                 "complain_ms does not apply with an election_interval, since complaints then trigger no election; "

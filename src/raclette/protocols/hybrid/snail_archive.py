@@ -28,7 +28,7 @@ A node that prunes its log deletes old blocks with their index. Days and ends st
 """
 
 from collections.abc import Callable, Iterator
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from raclette.chain.block import Block
 from raclette.engine.effects import ARCHIVE
@@ -47,8 +47,6 @@ SIDE, FIRST = ARCHIVE + b"snail/side/", ARCHIVE + b"snail/first"
 CACHED_MAX = 128
 # Bytes of a block's total work: enough for the sum of 2**64 difficulties of 32 bytes.
 WORK_BYTES_MAX = 40
-
-T = TypeVar("T")
 
 
 class TreeBlock(NamedTuple):
@@ -171,7 +169,7 @@ class SnailArchive:
 
     # --- decoding -------------------------------------------------------------------------------------------------
 
-    def _read(self, key: bytes, decode: Callable[[bytes], T]) -> T:
+    def _read[T](self, key: bytes, decode: Callable[[bytes], T]) -> T:
         value = self._records.get(key)
         if value is None:
             raise damaged(key, ValueError("missing"))
@@ -180,7 +178,7 @@ class SnailArchive:
         except DecodeError as error:
             raise damaged(key, error) from error
 
-    def _load(self, cache: dict[bytes, T], prefix: bytes, name: bytes, decode: Callable[[bytes, bytes], T]) -> T:
+    def _load[T](self, cache: dict[bytes, T], prefix: bytes, name: bytes, decode: Callable[[bytes, bytes], T]) -> T:
         """Return a decoded record through its cache, which drops the least recently used."""
         # Popping and reinserting moves the record to the dict's end.
         record = cache.pop(name, None) or self._read(prefix + name, lambda value: decode(name, value))

@@ -12,7 +12,7 @@ type. Decoding verifies no signature: it attaches a `Claim` (author, digest, sig
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from raclette.chain.header import Header
 from raclette.engine.message import Message
@@ -28,9 +28,8 @@ from raclette.protocols.kit.finality import Finality, Proves
 from raclette.protocols.kit.words import Note, Word
 from raclette.protocols.wire import expect, frame, read
 
-WordT = TypeVar("WordT", bound=Word)
 # The maximum size in bytes and the decoder of one kind of message.
-Reader: TypeAlias = tuple[int, Callable[[list[Item]], Message]]
+type Reader = tuple[int, Callable[[list[Item]], Message]]
 # Limit on the items of a tuple in a stored note. Such a tuple may grow with each round until a block is final, so the
 # limit is far above the number of rounds between two final blocks.
 RECORD_ITEMS_MAX = 1 << 24
@@ -65,7 +64,7 @@ class Codec(Immutable):
         encoded_fields = rlp.encode(self.forms.fields(type(word)).write(word))
         return digest_of(f"raclette/{self._name}/{word.kind}", self.committee.chain_id, encoded_fields)
 
-    def sign(self, word: WordT, signer: Signer) -> WordT:
+    def sign[WordT: Word](self, word: WordT, signer: Signer) -> WordT:
         """Return a signed copy of `word`."""
         digest = self.digest(word)
         return replace(word, claim=Claim(signer.public_key, digest, signer.sign(digest)))

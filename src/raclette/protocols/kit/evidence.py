@@ -22,7 +22,7 @@ def evidence_of(codec: Codec, first: Word, second: Word) -> bytes:
     return rlp.encode([codec.encode(first), codec.encode(second)])
 
 
-def check_evidence(engine: "Speaker", evidence: bytes) -> tuple[Claim, Claim]:
+def check_evidence(engine: Speaker, evidence: bytes) -> tuple[Claim, Claim]:
     """Return the two signatures that prove the equivocation if they verify. Independent of engine state.
 
     Raises DecodeError if the messages show no equivocation.

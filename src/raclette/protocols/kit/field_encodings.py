@@ -162,7 +162,7 @@ class Forms:
                 return [form.write(getattr(value, name)) for name, form in zip(names, forms, strict=True)]
             except Misuse:
                 raise
-            except (ArithmeticError, AttributeError, TypeError, ValueError):
+            except ArithmeticError, AttributeError, TypeError, ValueError:
                 # Encoders fail with built-in errors on a value of the wrong type or size. Find and name that field.
                 raise Misuse(_describe_bad_field(value, {name: hints[name] for name in names}, forms)) from None
 
@@ -210,7 +210,7 @@ def _describe_bad_field(message: Any, types: Mapping[str, Any], forms: Sequence[
         value = getattr(message, name)
         try:
             form.write(value)
-        except (ArithmeticError, AttributeError, TypeError, ValueError):
+        except ArithmeticError, AttributeError, TypeError, ValueError:
             return f"{type(message).__name__}.{name} is {value!r:.80}; expected {_describe_type(kind)}"
     return f"{type(message).__name__} cannot be encoded; check that each field has a value of its declared type"
 

@@ -6,7 +6,7 @@ returns them as *claims* for the node to verify.
 """
 
 from collections.abc import Callable
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from raclette.chain.header import Header
 from raclette.engine.contract import DESCENDANTS_MAX
@@ -19,7 +19,7 @@ from raclette.protocols.kit.field_encodings import HEADER_BYTES_MAX, Form
 from raclette.protocols.kit.words import claims_in
 
 # Maps a proof to the hash of the block that it finalises. Pure; raises InvalidCertificate.
-Proves: TypeAlias = Callable[[Any], bytes]
+type Proves = Callable[[Any], bytes]
 
 
 class DecodedCertificate(NamedTuple):

@@ -14,13 +14,10 @@ The two classes answer different questions. Take four replicas with a seat each,
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable
-from typing import TypeVar
 
 from raclette.chain.header import Header
 from raclette.protocols.committee import Committee
 from raclette.protocols.kit.words import Word
-
-WordT = TypeVar("WordT", bound=Word)
 
 
 class History(ABC):
@@ -39,7 +36,9 @@ class History(ABC):
         return self.committee.weigh({self.committee.numbers[word.sender] for word in words})
 
     @abstractmethod
-    def words(self, *kinds: type[WordT], where: Callable[[WordT], bool] | None = None, **fields: object) -> list[WordT]:
+    def words[WordT: Word](
+        self, *kinds: type[WordT], where: Callable[[WordT], bool] | None = None, **fields: object
+    ) -> list[WordT]:
         """Return the honest words of these kinds that have these values and satisfy `where`, oldest first.
 
         `Word` stands for all kinds. For example: `words(Timeout, sender=vote.sender, round=vote.round)`.
@@ -78,7 +77,7 @@ class FinalBlock(ABC):
     replica: bytes
 
     @abstractmethod
-    def received(
+    def received[WordT: Word](
         self, *kinds: type[WordT], where: Callable[[WordT], bool] | None = None, **fields: object
     ) -> list[WordT]:
         """Return the words that the replica has received or signed, by round. Selects them as `History.words` does.

@@ -6,15 +6,16 @@ the `History` of what honest replicas signed before. It returns False for a viol
 """
 
 import inspect
+from annotationlib import Format
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.primitives.errors import Misuse
 from raclette.protocols.kit.history import FinalBlock, History
 from raclette.protocols.kit.words import Word
 
-Check: TypeAlias = Callable[[Any, History], bool]
+Check = Callable[[Any, History], bool]
 
 
 @dataclass(frozen=True)
@@ -56,7 +57,8 @@ def lemma(*kinds: type[Word | FinalBlock]) -> Callable[[Check], Lemma]:
         )
 
     def declare(holds: Check) -> Lemma:
-        if not holds.__qualname__.isidentifier() or len(inspect.signature(holds).parameters) != 2:
+        parameters = inspect.signature(holds, annotation_format=Format.FORWARDREF).parameters
+        if not holds.__qualname__.isidentifier() or len(parameters) != 2:
             raise Misuse(
                 f"lemma {holds.__qualname__}: expected a function of (word, history) at the file's top level; `word` "
                 "is the signed message to check"

@@ -14,7 +14,7 @@ votes, already verified, and its own to `hear`, which returns a `Quorum` once en
 from abc import abstractmethod
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any, ClassVar, TypeVar, cast
+from typing import Any, ClassVar, cast
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -32,8 +32,6 @@ from raclette.protocols.kit.finality import Proves
 from raclette.protocols.kit.words import UNSIGNED, BlockWord, Note, Quorum, Word, have_equal_fields, quorums_in
 from raclette.protocols.records import BODY, read_records
 
-WordT = TypeVar("WordT", bound=Word)
-NoteT = TypeVar("NoteT", bound=Note)
 # Key prefixes of the stored records: this replica's last word of each kind, and its notes. The kind follows the prefix.
 SAID, KEPT = b"said/", b"kept/"
 # Received words are kept only if their round is at most this far from the current round.
@@ -142,7 +140,7 @@ class Speaker(CommitteeCore):
                     "(raclette docs write-a-protocol)"
                 )
 
-    def said(self, kind: type[WordT]) -> WordT | None:
+    def said[WordT: Word](self, kind: type[WordT]) -> WordT | None:
         """Return the last word of this kind that this replica signed, also before a restart."""
         return cast("WordT | None", self._last.get(cast(Any, kind).kind))
 
@@ -157,11 +155,11 @@ class Speaker(CommitteeCore):
             self._kept[key] = note
             self.persist(_key_of(note, round), self.codec.encode_record(note))
 
-    def kept(self, kind: type[NoteT]) -> NoteT | None:
+    def kept[NoteT: Note](self, kind: type[NoteT]) -> NoteT | None:
         """Return the last note of this kind passed to `keep`, also before a restart."""
         return cast("NoteT | None", self._kept.get((kind, None)))
 
-    def kept_notes(self, kind: type[NoteT]) -> list[NoteT]:
+    def kept_notes[NoteT: Note](self, kind: type[NoteT]) -> list[NoteT]:
         """Return all kept notes of this kind: the one without a round first, then by round."""
         # Each key is (note class, round or None).
         keys = sorted((key for key in self._kept if key[0] is kind), key=lambda key: key[1] or 0)
@@ -192,7 +190,7 @@ class Speaker(CommitteeCore):
         """Return whether `round` is after the final block's and within WINDOW of the current round."""
         return self.round_of(self.final) < round and abs(round - self.round) <= WINDOW
 
-    def heard(self, kind: type[WordT], round: int) -> dict[int, WordT]:
+    def heard[WordT: Word](self, kind: type[WordT], round: int) -> dict[int, WordT]:
         """Return each replica's first word of this kind and round, by replica number."""
         return cast("dict[int, WordT]", self._heard.get(round, {}).get(kind, {}))
 

@@ -102,7 +102,7 @@ class _Progress(NamedTuple):
     round: int
     kinds_said: frozenset[str]
 
-    def updated(self, final: int, round: int, last_words: Iterable[Word]) -> "_Progress":
+    def updated(self, final: int, round: int, last_words: Iterable[Word]) -> _Progress:
         """Return the progress now, given the replica's last word of each kind."""
         earlier = self.kinds_said if round == self.round else frozenset()
         return _Progress(final, round, earlier.union(word.kind for word in last_words if word.round == round))

@@ -21,12 +21,12 @@ A parameter `kind` is a message class, whereas the attribute `kind` is its name,
 """
 
 import re
+from annotationlib import Format, get_annotations
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass, field, fields, replace
 from functools import cache
-from inspect import get_annotations
 from operator import attrgetter
-from typing import Annotated, Any, ClassVar, Generic, Self, TypeAlias, TypeVar, cast, dataclass_transform
+from typing import Annotated, Any, ClassVar, Self, cast, dataclass_transform
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -34,22 +34,20 @@ from raclette.primitives.errors import Misuse
 from raclette.primitives.signing import Claim
 
 # A block's hash or a node's id. The codec reads the annotation as the exact length in bytes.
-Hash: TypeAlias = Annotated[bytes, 32]
+Hash = Annotated[bytes, 32]
 # The claim of a word that has not been signed yet, and of the word inside a `Quorum`.
 UNSIGNED = Claim(b"", b"", b"")
 
-T = TypeVar("T")
-
 
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))
-def message(kind: type[T]) -> type[T]:
+def message[T](kind: type[T]) -> type[T]:
     """Turn a class with typed fields into a message class. `NewView` gets the kind "new-view".
 
     Raises Misuse if a field name clashes with an inherited attribute.
     """
     if not issubclass(kind, Word | Note):
         raise Misuse(f"{kind.__name__}: a class with @message must inherit from Word, BlockWord or Note")
-    for name, annotation in get_annotations(kind).items():
+    for name, annotation in get_annotations(kind, format=Format.FORWARDREF).items():  # a field may name a later class
         # A subclass may declare only two inherited things again: `round: int`, and class variables such as `once`.
         redeclares_round = name == "round" and annotation in (int, "int")
         is_class_variable = "ClassVar" in str(annotation)  # an annotation may be an object or a string
@@ -111,11 +109,8 @@ class BlockWord(Word):
         return replace(self, block=block)
 
 
-WordT = TypeVar("WordT", bound=Word, covariant=True)
-
-
 @dataclass(frozen=True, slots=True)
-class Quorum(Generic[WordT]):
+class Quorum[WordT: Word]:
     """Quorum certificate: the unsigned `word` and the signatures of a quorum over it."""
 
     word: WordT

@@ -17,7 +17,7 @@ On a node, `Block` has these edge cases:
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import NamedTuple, Protocol
 
 
 class Arrival(NamedTuple):
@@ -42,7 +42,7 @@ class Block(Protocol):
         """The number of blocks before this one."""
 
     @property
-    def parent(self) -> "Block | None":
+    def parent(self) -> Block | None:
         """The block before; None for genesis, and for a referenced block whose parent is stale too."""
 
     @property
@@ -62,7 +62,7 @@ class Block(Protocol):
         """32 bytes that identify the block. A block has none yet while its own references and rewards are decided."""
 
     @property
-    def references(self) -> Sequence["Block"]:
+    def references(self) -> Sequence[Block]:
         """The stale blocks that this block references."""
 
     @property
@@ -71,7 +71,7 @@ class Block(Protocol):
 
 
 # The blocks of one side of a fork, oldest first; never empty where a rule compares two.
-Branch: TypeAlias = Sequence[Block]
+Branch = Sequence[Block]
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -76,7 +76,7 @@ class ChainBlock:
         return self.header.timestamp
 
     @property
-    def parent(self) -> "ChainBlock | None":
+    def parent(self) -> ChainBlock | None:
         if self.height <= self._source.lowest:
             return None
         header = self._source.lookup(self.header.parent_hash)
@@ -86,7 +86,7 @@ class ChainBlock:
         return ChainBlock(header, self._source)
 
     @property
-    def references(self) -> Sequence["ChainBlock"]:
+    def references(self) -> Sequence[ChainBlock]:
         return tuple(self.stale_block(header) for header in references_in(self.header))
 
     @property
@@ -97,7 +97,7 @@ class ChainBlock:
         """
         return self._recorded_arrival() or Arrival(1_000 * self.timestamp, head_height=self.height - 1, delay_ms=0)
 
-    def stale_block(self, sealed: Header) -> "StaleBlock":
+    def stale_block(self, sealed: Header) -> StaleBlock:
         """Return a stale block as seen from this block's chain."""
         return StaleBlock(sealed, self)
 

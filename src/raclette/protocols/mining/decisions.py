@@ -17,7 +17,7 @@ from collections.abc import Callable, Hashable, Iterable, Sequence
 from fractions import Fraction
 from reprlib import repr as shortened
 from traceback import extract_tb
-from typing import Any, TypeVar
+from typing import Any
 
 from raclette.primitives.errors import ConfigError, InvalidHeader
 from raclette.protocols.mining.blocks import Block, Branch, Race
@@ -32,8 +32,6 @@ PAYMENTS_MAX = 64
 # If a branch has more blocks than this, `forkchoice` does not ask the rule and takes the one with more proof of work.
 # That bounds the cost of handling one block.
 RACE_MAX = 128
-
-SomeBlock = TypeVar("SomeBlock", bound=Block)
 
 
 class RuleError(ConfigError):
@@ -88,7 +86,7 @@ def switch_probability(rule: Rule, ours: Branch, theirs: Branch, tied: int = 2) 
     return int(our_lead < 0)
 
 
-def unreferenced(rule: Rule, parent: Block, blocks: Iterable[SomeBlock]) -> list[SomeBlock]:
+def unreferenced[SomeBlock: Block](rule: Rule, parent: Block, blocks: Iterable[SomeBlock]) -> list[SomeBlock]:
     """Return those `blocks` that a child of `parent` could still reference.
 
     They are at most `reference_depth` heights below that child, and its chain neither contains nor references them.
@@ -114,7 +112,7 @@ def may_reference(rule: Rule, parent: Block, stale: Block) -> bool:
     return result
 
 
-def references(rule: Rule, parent: Block, candidates: Sequence[SomeBlock]) -> tuple[SomeBlock, ...]:
+def references[SomeBlock: Block](rule: Rule, parent: Block, candidates: Sequence[SomeBlock]) -> tuple[SomeBlock, ...]:
     """Return those `candidates` that a new block on `parent` references. Raises RuleError.
 
     The caller passes only valid candidates, sorted by height and then by arrival.

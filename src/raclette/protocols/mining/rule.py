@@ -11,7 +11,7 @@ one side of a fork, oldest first. `decisions` makes all calls of a rule, and rai
 
 from collections.abc import Hashable, Sequence
 from fractions import Fraction
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from pydantic import Field
 
@@ -19,7 +19,7 @@ from raclette.protocols import nakamoto
 from raclette.protocols.mining.blocks import Block, Branch, Race
 
 # Floats are refused: replicas must compute equal results.
-Number: TypeAlias = int | Fraction
+Number = int | Fraction
 
 
 class Parameters(nakamoto.Parameters):

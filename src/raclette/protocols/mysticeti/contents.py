@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 ROUNDS_PER_TURN = 8
 
 
-def parents(core: "MysticetiEngine", previous_round: int) -> tuple[Ref, ...]:
+def parents(core: MysticetiEngine, previous_round: int) -> tuple[Ref, ...]:
     """Return the references for a vertex of round `previous_round + 1`, at most one per author and round.
 
     The references are the vertices of `previous_round`, and older vertices to which nothing refers yet.
@@ -33,7 +33,7 @@ def parents(core: "MysticetiEngine", previous_round: int) -> tuple[Ref, ...]:
     return tuple(by_round_and_author[key] for key in sorted(by_round_and_author))
 
 
-def transactions(core: "MysticetiEngine", round: int) -> tuple[bytes, ...]:
+def transactions(core: MysticetiEngine, round: int) -> tuple[bytes, ...]:
     """Return the waiting transactions of the accounts assigned to this replica in `round` (MYS-12)."""
     size, turn = core.committee.size, round // ROUNDS_PER_TURN
     # Any author could list all transactions in vertices that come too late to be ordered. So only our own vertices
@@ -54,7 +54,7 @@ def transactions(core: "MysticetiEngine", round: int) -> tuple[bytes, ...]:
     return core.chain.waiting(proposed, is_ours)
 
 
-def _just_finalised(core: "MysticetiEngine") -> Iterator[Block]:
+def _just_finalised(core: MysticetiEngine) -> Iterator[Block]:
     """Yield the blocks that became final in this event. Their transactions leave the mempool only after it."""
     block_hash = core.final.hash
     for _ in range(core.final.number - core.chain.finalized.number):
@@ -64,7 +64,7 @@ def _just_finalised(core: "MysticetiEngine") -> Iterator[Block]:
         block_hash = block.parent_hash
 
 
-def is_due(core: "MysticetiEngine") -> bool:
+def is_due(core: MysticetiEngine) -> bool:
     """Return whether the chain wants a block although no transaction waits for any replica."""
     # `has_pending` holds if a block on the last final one would have a transaction, or is due without any. The second
     # call lists the waiting transactions of all accounts.

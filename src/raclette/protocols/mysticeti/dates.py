@@ -34,7 +34,7 @@ def median_date(graph: Graph, refs: Iterable[Ref], weights: Sequence[int]) -> in
 class Dates:
     """A proposer's check that its work gets a recent date from a quorum's clocks."""
 
-    def __init__(self, core: "MysticetiEngine") -> None:
+    def __init__(self, core: MysticetiEngine) -> None:
         self._core = core
         # The round since which all our vertices have had parents with an old date; None if the last had a recent one.
         self._old_since: int | None = None

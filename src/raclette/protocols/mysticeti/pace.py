@@ -38,7 +38,7 @@ ROUNDS_PER_TIMEOUT_STEP = 8
 class Pace:
     """Pacing state of one replica. The engine appends the time (ns) of each of its vertices to `proposal_times`."""
 
-    def __init__(self, core: "MysticetiEngine") -> None:
+    def __init__(self, core: MysticetiEngine) -> None:
         self._core = core
         self.proposal_times: deque[int] = deque(maxlen=BURST)
         # A cache of failed trial executions: the hash of the block on which they ran (b"": none yet), and the vertices.

@@ -34,7 +34,7 @@ class VertexRequests:
       most weight that may be Byzantine.
     """
 
-    def __init__(self, core: "MysticetiEngine") -> None:
+    def __init__(self, core: MysticetiEngine) -> None:
         self._core = core
         # Missing vertex -> replica number -> the time (ns) at which that replica was last asked for it.
         self._asked: dict[Ref, dict[int, int]] = {}

@@ -43,7 +43,7 @@ class Entry(Linked):
 
     __slots__ = ("checksum_term", "children", "hash", "number", "parent", "subtree", "total", "weight")
 
-    def __init__(self, header: Header, weight: int, total: int, parent: "Entry | None") -> None:
+    def __init__(self, header: Header, weight: int, total: int, parent: Entry | None) -> None:
         self.hash = header.hash
         self.number = header.number
         self.weight = weight

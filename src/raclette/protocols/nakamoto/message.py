@@ -29,7 +29,7 @@ class BlockAnnouncement:
         """Return the signatures that the node must verify before delivery: none."""
         return ()
 
-    def with_block(self, block: Block) -> "BlockAnnouncement":
+    def with_block(self, block: Block) -> BlockAnnouncement:
         """Return a copy with the body attached. Raises Misuse if it belongs to another header."""
         if block.hash != self.header.hash:
             raise Misuse("with_block got the wrong block; pass the block whose header this message contains")

@@ -100,7 +100,7 @@ class Parameters(ProtocolParameters):
     time_refresh_ms: Annotated[int, Field(ge=100, le=3_600_000)] = 5_000
 
     @model_validator(mode="after")
-    def _minimum_is_lower(self) -> "Parameters":
+    def _minimum_is_lower(self) -> Parameters:
         if self.minimum_difficulty > self.initial_difficulty:
             raise ValueError(
                 f"minimum_difficulty is above initial_difficulty ({self.minimum_difficulty} > "

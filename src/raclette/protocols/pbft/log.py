@@ -10,11 +10,9 @@ height, block hash), so equal digests mean matching votes. PBFT-n are rules of s
 from collections.abc import Iterable, Mapping
 from enum import Enum
 from operator import itemgetter
-from typing import TypeVar
 
 from raclette.protocols.pbft.messages import Commit, Prepare, PrePrepare, Vote
 
-AnyVote = TypeVar("AnyVote", bound=Vote)
 _REPLICA_NUMBER = itemgetter(0)
 
 
@@ -41,7 +39,7 @@ class Slot:
         self.committed_view = -1
 
 
-def file_vote(votes: dict[int, AnyVote], vote: AnyVote) -> Filing:
+def file_vote[AnyVote: Vote](votes: dict[int, AnyVote], vote: AnyVote) -> Filing:
     """Record `vote` unless its author already has one of the same or a later view."""
     old = votes.get(vote.sender)
     if old is not None:
@@ -54,7 +52,7 @@ def file_vote(votes: dict[int, AnyVote], vote: AnyVote) -> Filing:
     return Filing.NEW
 
 
-def distinct_votes(votes: dict[int, AnyVote]) -> Iterable[AnyVote]:
+def distinct_votes[AnyVote: Vote](votes: dict[int, AnyVote]) -> Iterable[AnyVote]:
     """Return one vote for each statement, in insertion order."""
     return {vote.claim.digest: vote for vote in votes.values()}.values()
 

@@ -12,7 +12,7 @@ author's replica number, not the delivering peer. These classes check nothing: w
 """
 
 from dataclasses import dataclass, field
-from typing import ClassVar, TypeAlias
+from typing import ClassVar
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -78,7 +78,7 @@ class PrePrepare:
     kind: ClassVar[str] = "pre-prepare"
 
     @classmethod
-    def of(cls, vote: Prepare, header: Header, block: Block | None = None) -> "PrePrepare":
+    def of(cls, vote: Prepare, header: Header, block: Block | None = None) -> PrePrepare:
         """Return the proposal that consists of the primary's PREPARE and the header that it names."""
         return cls(vote.view, header, vote.sender, vote.claim, block)
 
@@ -86,7 +86,7 @@ class PrePrepare:
         """Return the primary's signature."""
         return (self.claim,)
 
-    def with_block(self, block: Block) -> "PrePrepare":
+    def with_block(self, block: Block) -> PrePrepare:
         """Return a copy with the block body attached."""
         return type(self)(self.view, self.header, self.sender, self.claim, block)  # unchecked: it must match `header`
 
@@ -176,4 +176,4 @@ class Status:
         return ()
 
 
-PbftMessage: TypeAlias = PrePrepare | Prepare | Commit | CheckpointVote | ViewChange | NewView | Committed | Status
+type PbftMessage = PrePrepare | Prepare | Commit | CheckpointVote | ViewChange | NewView | Committed | Status

@@ -45,7 +45,7 @@ class Parameters(CommitteeParameters):
     )
 
     @model_validator(mode="after")
-    def _consistent(self) -> "Parameters":
+    def _consistent(self) -> Parameters:
         # PBFT-61: with a smaller window, the primary would reach its end and stall until a quorum had announced the
         # next checkpoint.
         if self.window < 2 * self.checkpoint_interval:

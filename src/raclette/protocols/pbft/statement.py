@@ -31,7 +31,7 @@ class Statement(NamedTuple):
         return [int_to_bytes(self.view), int_to_bytes(self.height), self.block_hash]
 
     @classmethod
-    def decode(cls, items: Sequence[Item]) -> "Statement":
+    def decode(cls, items: Sequence[Item]) -> Statement:
         """Invert `encode`, given `ITEMS` items. Raises DecodeError."""
         view, height, block_hash = items
         return cls(u64(view), u64(height), as_bytes(block_hash, 32))
@@ -43,12 +43,12 @@ class Statement(NamedTuple):
         return items
 
     @classmethod
-    def decode_short(cls, items: Sequence[Item], header: Header) -> "Statement":
+    def decode_short(cls, items: Sequence[Item], header: Header) -> Statement:
         """Invert `encode_short`, given `SHORT_ITEMS` items. Raises DecodeError."""
         # The empty item is a placeholder for the height, which `for_block` fills in.
         return cls.decode([items[0], b"", header.hash, *items[1:]]).for_block(header)
 
-    def for_block(self, header: Header) -> "Statement":
+    def for_block(self, header: Header) -> Statement:
         """Return a copy with the height and hash of `header`."""
         return self._replace(height=header.number, block_hash=header.hash)
 

@@ -13,8 +13,6 @@ The modules `directing`, `voting`, `rounds` and `finality` implement this on one
 it, and after each event the engine takes the steps that the new state allows. SENATE-n are rules of spec/senate.md.
 """
 
-from typing import TypeVar
-
 from raclette.chain.header import Header
 from raclette.engine.contract import EngineSetup
 from raclette.engine.effects import Accuse, Send
@@ -42,8 +40,6 @@ from raclette.protocols.senate.tally import Tally
 
 # This many accusations are remembered, so that each is made once. Forgetting one is harmless: it may just be repeated.
 ACCUSED_MAX = 1_024
-
-V = TypeVar("V", bound=Vote)
 
 
 class HeightState:
@@ -198,7 +194,7 @@ class Core(FinalisingCore):
 
     # --- signed by us ---------------------------------------------------------------------------------------------
 
-    def own_vote(self, vote_class: type[V], height: int, round_number: int, block_hash: bytes) -> V:
+    def own_vote[V: Vote](self, vote_class: type[V], height: int, round_number: int, block_hash: bytes) -> V:
         """Sign a PREPARE or COMMIT. Signatures are deterministic, so repeating the call gives the same bytes."""
         digest = self.statements.vote_digest(vote_class.kind, height, round_number, block_hash)
         return vote_class(height, round_number, block_hash, self.me, self.sign(digest))

@@ -32,7 +32,7 @@ class Ticket(NamedTuple):
     draw: bytes
     director: bytes
 
-    def beats(self, other: "Ticket") -> bool:
+    def beats(self, other: Ticket) -> bool:
         """Return whether this ticket is lower, weighted by stake; ties go by draw, then by node id (SENATE-15)."""
         # Compare surprisal / stake by cross-multiplying, which avoids rounding.
         ours, theirs = self.surprisal * other.stake, other.surprisal * self.stake

@@ -18,7 +18,7 @@ a `Lot` is the same for an output of a verifiable random function (VRF). Fields 
 """
 
 from dataclasses import dataclass, replace
-from typing import ClassVar, NamedTuple, TypeAlias
+from typing import ClassVar, NamedTuple
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -26,7 +26,7 @@ from raclette.primitives.signing import Claim, Lot
 from raclette.protocols.certified import ElectedDecided
 
 # Pairs of (node id, signature), sorted by node id.
-Votes: TypeAlias = tuple[tuple[bytes, bytes], ...]
+Votes = tuple[tuple[bytes, bytes], ...]
 
 
 class Lock(NamedTuple):
@@ -85,7 +85,7 @@ class Candidate:
         """Return the director's signature, its ticket and the lot for the next seed."""
         return (self.claim, *self.lots)
 
-    def with_block(self, block: Block) -> "Candidate":
+    def with_block(self, block: Block) -> Candidate:
         """Return a copy with the block body attached."""
         return replace(self, block=block)
 
@@ -111,7 +111,7 @@ class Proposal:
         """Return the signatures of leader and director, the header's two lots, and the justification's signatures."""
         return self.proof
 
-    def with_block(self, block: Block) -> "Proposal":
+    def with_block(self, block: Block) -> Proposal:
         """Return a copy with the block body attached."""
         return replace(self, block=block)
 
@@ -205,4 +205,4 @@ class Inquiry:
         return ()
 
 
-SenateMessage: TypeAlias = Entry | Candidate | Proposal | Prepare | Commit | Timeout | RoundChange | Committed | Inquiry
+type SenateMessage = Entry | Candidate | Proposal | Prepare | Commit | Timeout | RoundChange | Committed | Inquiry

@@ -4,14 +4,11 @@ A voter (*senator*) weighs as much as the committee seats that it owns. SENATE-n
 """
 
 from collections.abc import Iterator, Mapping
-from typing import TypeVar
 
 from raclette.protocols.senate.messages import Vote
 
-V = TypeVar("V", bound=Vote)
 
-
-class Tally(Mapping[bytes, V]):
+class Tally[V: Vote](Mapping[bytes, V]):
     """One vote for each senator, by its node id. `seats` has the sums by round and block hash."""
 
     def __init__(self, weights: Mapping[bytes, int]) -> None:

@@ -12,7 +12,7 @@ sees it, and a field `proof` holds them precomputed. `sender` is the author's re
 """
 
 from dataclasses import dataclass, replace
-from typing import ClassVar, TypeAlias
+from typing import ClassVar
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -86,7 +86,7 @@ class Proposal:
         """Return the leader's signature and those of the notarizations."""
         return self.proof
 
-    def with_block(self, block: Block) -> "Proposal":
+    def with_block(self, block: Block) -> Proposal:
         """Return a copy with the block body attached."""
         return replace(self, block=block)
 
@@ -144,4 +144,4 @@ class Status:
         return ()
 
 
-SimplexMessage: TypeAlias = Proposal | Vote | Notarized | Finalized | Status
+type SimplexMessage = Proposal | Vote | Notarized | Finalized | Status

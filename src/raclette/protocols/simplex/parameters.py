@@ -37,7 +37,7 @@ class Parameters(CommitteeParameters):
     )
 
     @model_validator(mode="after")
-    def _consistent(self) -> "Parameters":
+    def _consistent(self) -> Parameters:
         # SIM-61
         if self.delta_cap_ms < self.delta_ms:
             raise ValueError(f"delta_cap_ms {self.delta_cap_ms} is less than delta_ms {self.delta_ms}")

@@ -423,7 +423,7 @@ class TermsEngine:
     def _is_of_current_term(self, header: Header, certificate: bytes) -> bool:
         try:
             return self.terms.term_of(header, certificate) is self.terms.current
-        except (InvalidCertificate, NotYet):
+        except InvalidCertificate, NotYet:
             return False
 
     def _on_ancestor(self, block: Block) -> None:

@@ -230,7 +230,7 @@ class Term:
         when = "once it runs with active = true, has caught up, and has not lost its voting record"
         return f"no approval of {absent}: a new validator's node approves {when}" if absent else ""
 
-    def following(self, border: Border) -> "Term":
+    def following(self, border: Border) -> Term:
         """Return the term after `border`, which the caller has verified."""
         digest = digest_of("raclette/terms/domain", border.record.hash, border.header.hash)
         # The new domain is the digest's first 64 bits, with the highest bit set. No genesis chain id is that large.
@@ -352,7 +352,7 @@ class Terms:
     all: tuple[Term, ...]
 
     @classmethod
-    def first(cls, protocol: Protocol, parameters: Mapping[str, Any], chain_id: int, header: Header) -> "Terms":
+    def first(cls, protocol: Protocol, parameters: Mapping[str, Any], chain_id: int, header: Header) -> Terms:
         """Return term 0 of the chain that begins with `header`. Raises ConfigError."""
         parsed = parse_parameters(protocol.parameters, parameters)
         if not isinstance(parsed, CommitteeParameters):
@@ -362,7 +362,7 @@ class Terms:
         return cls((Term(protocol, record, header, chain_id),))
 
     @classmethod
-    def of_genesis(cls, genesis: Genesis, header: Header) -> "Terms":
+    def of_genesis(cls, genesis: Genesis, header: Header) -> Terms:
         """Return term 0; `header` is the genesis block's. Raises ConfigError."""
         return cls.first(find_protocol(genesis.protocol), genesis.protocol_parameters, genesis.chain_id, header)
 
@@ -383,7 +383,7 @@ class Terms:
         # Find the last term whose base is below `height`. The genesis block belongs to term 0.
         return self.all[max(0, bisect_left(self.all, height, key=lambda term: term.base.number) - 1)]
 
-    def extended(self, border: Border) -> "Terms":
+    def extended(self, border: Border) -> Terms:
         """Return the terms with one more, without verifying its border."""
         return Terms((*self.all, self.current.following(border)))
 
@@ -421,7 +421,7 @@ class Terms:
             if not verifier.holds(claim):
                 raise InvalidCertificate("bad-signature", f"of {claim.author.hex()[:16]} for block {header.number}")
 
-    def verified(self, borders: Iterable[Border], verifier: Verifier, resets: Collection[Border] = ()) -> "Terms":
+    def verified(self, borders: Iterable[Border], verifier: Verifier, resets: Collection[Border] = ()) -> Terms:
         """Return the terms after these further borders (TERM-33). Raises InvalidCertificate.
 
         A reset is accepted only if it is among the trusted `resets`.
@@ -444,7 +444,7 @@ class Terms:
             terms = terms.extended(border)
         return terms
 
-    def restored(self, chain: ChainView, resets: Collection[Border]) -> "Terms":
+    def restored(self, chain: ChainView, resets: Collection[Border]) -> Terms:
         """Rebuild the terms up to the chain's last final block after a restart (TERM-25). Raises StoreDamaged.
 
         `self` has only term 0. Certified borders come from the chain's own certificates, which are not verified again.

@@ -9,7 +9,7 @@ The class `Border` holds a border's header and certificate, and the record that 
 
 from dataclasses import dataclass, replace
 from functools import cache
-from typing import ClassVar
+from typing import ClassVar, cast
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -57,7 +57,7 @@ class EnvelopedBlock(Enveloped):
     header: Header
     block: Block | None
 
-    def with_block(self, block: Block) -> "EnvelopedBlock":
+    def with_block(self, block: Block) -> EnvelopedBlock:
         """Return a copy with the body attached to envelope and inner message."""
         # The test only narrows the type: `envelop` uses this class only for messages that carry a block.
         inner = self.inner.with_block(block) if carries_block(self.inner) else self.inner
@@ -80,12 +80,9 @@ def envelop(term: Term, inner: Message) -> Message:
     if not term.number:
         return inner
     traits = inner.kind, counts_as_vote(inner), only_decides_block(inner)
-    message: Message
     if carries_block(inner):
-        message = _subclass(EnvelopedBlock, *traits)(term, inner, inner.header, inner.block)
-    else:
-        message = _subclass(Enveloped, *traits)(term, inner)
-    return message
+        return cast(Message, _subclass(EnvelopedBlock, *traits)(term, inner, inner.header, inner.block))
+    return cast(Message, _subclass(Enveloped, *traits)(term, inner))
 
 
 @dataclass(frozen=True, slots=True)

@@ -140,7 +140,7 @@ class TermRecord:
         return digest_of("raclette/terms/record", self.encoded)
 
     @classmethod
-    def decode(cls, data: bytes) -> "TermRecord":
+    def decode(cls, data: bytes) -> TermRecord:
         """Invert `encoded`. Raises DecodeError."""
         number, previous, seat_items, settings, rules = rlp.decode_list(data, 5)
         if not u64(number):
@@ -194,7 +194,7 @@ class Approvals:
         """Return the signatures to verify."""
         return tuple(approval.claim(self.record) for approval in self.signed)
 
-    def unexpired(self, now_s: int) -> "Approvals":
+    def unexpired(self, now_s: int) -> Approvals:
         """Return the approvals unexpired at `now_s` (TERM-12), perhaps none. Withdrawals are dropped too."""
         return Approvals(self.record, tuple(approval for approval in self.signed if now_s < approval.expires))
 
@@ -204,7 +204,7 @@ class Approvals:
         return rlp.encode([self.record.encoded, rows])
 
     @classmethod
-    def decode(cls, data: bytes) -> "Approvals":
+    def decode(cls, data: bytes) -> Approvals:
         """Invert `encode`. Raises DecodeError."""
         if len(data) > APPROVALS_BYTES_MAX:
             raise DecodeError("approvals-size", f"{len(data)} bytes, at most {APPROVALS_BYTES_MAX}")
@@ -253,7 +253,7 @@ class Border(NamedTuple):
         return rlp.encode([self.header.encoded, self.record.encoded, self.certificate])
 
     @classmethod
-    def decode(cls, data: bytes) -> "Border":
+    def decode(cls, data: bytes) -> Border:
         """Invert `encode`. Raises DecodeError."""
         header, record, certificate = map(as_bytes, rlp.decode_list(data, 3))
         return cls(Header.decode(header), TermRecord.decode(record), certificate)

@@ -26,7 +26,7 @@ class Code(NamedTuple):
     seat: bytes = b""
 
     @classmethod
-    def of(cls, salt: str, node_id: bytes) -> "Code":
+    def of(cls, salt: str, node_id: bytes) -> Code:
         """Return the code that gives this node's seat to the database with this salt."""
         return cls(salt, node_id[:SEAT_BYTES])
 

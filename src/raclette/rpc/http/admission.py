@@ -34,7 +34,7 @@ class RequestSlot:
 
     __slots__ = ("_admission", "_caller", "_is_held", "_is_large", "_outer_slot")
 
-    def __init__(self, admission: "Admission", caller: str, *, is_large: bool) -> None:
+    def __init__(self, admission: Admission, caller: str, *, is_large: bool) -> None:
         self._admission, self._caller, self._is_large = admission, caller, is_large
         self._is_held = False
         self._outer_slot: RequestSlot | None = None

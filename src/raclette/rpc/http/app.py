@@ -14,7 +14,7 @@ import asyncio
 from collections.abc import Callable, Iterable
 from contextlib import closing, suppress
 from dataclasses import replace
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from raclette.primitives.slow_links import SLOWEST_BYTES_PER_SECOND, Progress
 from raclette.primitives.units import MEBIBYTE, SECOND
@@ -36,8 +36,8 @@ from raclette.rpc.http.site import BUSY_PAGE, HTML, METHODS, RETRY_AFTER, Site, 
 from raclette.rpc.lookup import Lookup
 from raclette.rpc.table import Context, MethodTable
 
-Scope: TypeAlias = dict[str, Any]
-Headers: TypeAlias = list[tuple[bytes, bytes]]
+type Scope = dict[str, Any]
+type Headers = list[tuple[bytes, bytes]]
 
 CONTENT_TYPES = ("application/json", "application/json-rpc", "application/jsonrequest")
 # Seconds that a browser may cache a preflight response, and the methods that it allows (as in geth).
@@ -134,7 +134,7 @@ class RpcApp:
                 await self._serve(scope, headers, upload, caller, receive, send)
 
     async def _serve(
-        self, scope: Scope, headers: dict[bytes, bytes], upload: "Upload", caller: Caller, receive: Receive, send: Send
+        self, scope: Scope, headers: dict[bytes, bytes], upload: Upload, caller: Caller, receive: Receive, send: Send
     ) -> None:
         """Check Host and Origin, then route the request: CORS preflight, page or file, health probe, or JSON-RPC."""
         context = caller.context

@@ -48,7 +48,7 @@ def was_paused(loop: asyncio.AbstractEventLoop, deadline: float) -> bool:
 
 def _is_our_fault(record: logging.LogRecord) -> bool:
     """Return False for records about invalid UTF-8, which is a client's error."""
-    return record.exc_info is None or not isinstance(record.exc_info[1], UnicodeDecodeError)
+    return not record.exc_info or not isinstance(record.exc_info[1], UnicodeDecodeError)
 
 
 # uvicorn logs malformed requests, with which clients could fill the disk. Log only this server's own errors.
@@ -234,7 +234,7 @@ def bounded_http(limits: RpcLimits) -> type[asyncio.Protocol]:
                 self._half_close_timer.start()
             return True
 
-        def data_received(self, data: bytes) -> None:
+        def data_received(self, data: bytes | memoryview) -> None:
             if self._header_bytes > limits.header_bytes_max:
                 self.transport.abort()
                 return

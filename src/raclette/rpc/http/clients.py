@@ -72,7 +72,7 @@ class Quota:
 class Slot:
     """One of `Slots`. It counts until `close`, even after a cut. `cut` is None if it is uncuttable or already cut."""
 
-    def __init__(self, slots: "Slots", client: str, cut: Callable[[], None] | None) -> None:
+    def __init__(self, slots: Slots, client: str, cut: Callable[[], None] | None) -> None:
         self.client, self.cut, self._slots = client, cut, slots
 
     def close(self) -> None:
@@ -155,7 +155,7 @@ def limit_exceeded(slots: Slots, what: str, key: str) -> str:
 class Reservation:
     """Buffered bytes of one request or connection. Use it in a `with` statement, or `close` it."""
 
-    def __init__(self, memory: "MemoryBudget", client: str, cut: Callable[[], None]) -> None:
+    def __init__(self, memory: MemoryBudget, client: str, cut: Callable[[], None]) -> None:
         self.client, self.cut, self.size = client, cut, 0
         self._memory = memory
 
@@ -187,7 +187,7 @@ class Reservation:
         if self.size:
             self._memory.add(self, -self.size)
 
-    def __enter__(self) -> "Reservation":
+    def __enter__(self) -> Reservation:
         return self
 
     def __exit__(self, *_: object) -> None:

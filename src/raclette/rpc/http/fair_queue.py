@@ -19,7 +19,7 @@ class FairQueue:
     def __len__(self) -> int:
         return self._count
 
-    def join(self, caller: str) -> "asyncio.Future[None]":
+    def join(self, caller: str) -> asyncio.Future[None]:
         """Queue a future for the caller, which completes when its turn comes. Cancel it to leave the queue."""
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._queues.setdefault(caller, deque()).append(future)
@@ -39,7 +39,7 @@ class FairQueue:
                 return True
         return False
 
-    def _on_done(self, _: "asyncio.Future[None]") -> None:
+    def _on_done(self, _: asyncio.Future[None]) -> None:
         self._count -= 1
 
     def wake_next(self) -> bool:

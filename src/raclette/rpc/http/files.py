@@ -40,7 +40,7 @@ class Files:
         return Page(b"", kind="application/octet-stream", headers=(length, _AS_ATTACHMENT), more=pieces)
 
 
-async def _pieces(path: Path, size: int) -> AsyncGenerator[bytes, None]:
+async def _pieces(path: Path, size: int) -> AsyncGenerator[bytes]:
     if not size:
         return
     with await asyncio.to_thread(path.open, "rb") as file:

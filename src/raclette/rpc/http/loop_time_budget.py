@@ -22,12 +22,10 @@ import time
 from collections.abc import Callable, Coroutine, Generator
 from operator import itemgetter
 from types import coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from raclette.rpc.http.fair_queue import FairQueue
 from raclette.rpc.http.load_throttle import LONG_S, LoadThrottle
-
-T = TypeVar("T")
 
 # CPU seconds for RPC between two pauses: the delay that each consensus step may suffer.
 SLICE_S = 0.003
@@ -95,7 +93,7 @@ class LoopTimeBudget:
                 self._pause()
 
     @coroutine
-    def run(
+    def run[T](
         self, caller: str, work: Coroutine[Any, Any, T], *, is_large: bool = False, is_throttled: bool = True
     ) -> Generator[Any, Any, T]:
         """Run the coroutine `work` for the client `caller` within the budget. Await the result.
@@ -150,7 +148,7 @@ class LoopTimeBudget:
                     class_index += 1
                 self._spend(spent)
 
-    def _step(self, work: Coroutine[Any, Any, T], thrown: BaseException | None, began: float, limit_s: float) -> Any:
+    def _step[T](self, work: Coroutine[Any, Any, T], thrown: BaseException | None, began: float, limit_s: float) -> Any:
         """Step `work` until it awaits a future, and return that; None after `limit_s` or at the end of the slice.
 
         `thrown`, if any, is first raised inside `work`. Both limits count from `began`, a reading of the CPU clock.

@@ -21,7 +21,7 @@ import secrets
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, MutableMapping
 from dataclasses import replace
-from typing import Any, Protocol, TypeAlias
+from typing import Any, Protocol
 
 from raclette.rpc.dispatch import Dispatcher, Pieces
 from raclette.rpc.encoding import in_parts
@@ -35,9 +35,9 @@ from raclette.rpc.table import Context, Subscriber
 
 log = logging.getLogger("raclette.rpc")
 
-Message: TypeAlias = MutableMapping[str, Any]
-Receive: TypeAlias = Callable[[], Awaitable[Message]]
-Send: TypeAlias = Callable[[Message], Awaitable[None]]
+type Message = MutableMapping[str, Any]
+type Receive = Callable[[], Awaitable[Message]]
+type Send = Callable[[Message], Awaitable[None]]
 
 # The close code "try again later" (RFC 6455, section 7.4.1): the client reads too slowly, the feed has lost a
 # notification, or another client needs the slot.
@@ -127,7 +127,7 @@ class Session(Subscriber):
         try:
             async with asyncio.timeout(1):
                 await self._send({"type": "websocket.close", "code": CLOSE_TOO_SLOW, "reason": self._close_reason})
-        except (TimeoutError, OSError):
+        except TimeoutError, OSError:
             return
 
     async def _answer_requests(self, dispatcher: Dispatcher, loop_budget: LoopTimeBudget) -> None:

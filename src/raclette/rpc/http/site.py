@@ -62,7 +62,7 @@ class PageRequest:
 
     path: str
     query: Mapping[str, str]
-    context: "Context"
+    context: Context
     method: str = "GET"
     body: bytes = b""
     # The session token that the site gave this browser (`Page.visitor`), or empty.
@@ -78,7 +78,7 @@ class Page:
     status: int = 200
     kind: str = HTML
     headers: tuple[tuple[bytes, bytes], ...] = ()
-    more: AsyncGenerator[bytes, None] | None = None
+    more: AsyncGenerator[bytes] | None = None
     # Session token to set as a cookie; it lasts until the browser is closed.
     visitor: str = ""
 
@@ -124,9 +124,9 @@ class SiteAdapter:
         self,
         scope: Mapping[str, Any],
         body: bytes,
-        context: "Context",
-        receive: "Receive",
-        send: "Send",
+        context: Context,
+        receive: Receive,
+        send: Send,
         reservation: Reservation,
     ) -> None:
         """Answer one request. `_answer` sends an ordinary page itself; a stream is sent here, once it has a slot."""
@@ -148,7 +148,7 @@ class SiteAdapter:
             text = limit_exceeded(self._slots, what, key)
             await _send_whole(Page(f"{text}\n".encode(), 503, "text/plain", (RETRY_AFTER,)), send)
 
-    async def _wait(self, client: str, receive: "Receive") -> Slot | None:
+    async def _wait(self, client: str, receive: Receive) -> Slot | None:
         """Wait for a stream slot while other streams advance. Return None on timeout, or if the client has left."""
         if not self._wait_s:
             return None
@@ -192,7 +192,7 @@ class SiteAdapter:
             pass
 
     async def _answer(
-        self, scope: Mapping[str, Any], body: bytes, context: "Context", send: "Send", reservation: Reservation
+        self, scope: Mapping[str, Any], body: bytes, context: Context, send: Send, reservation: Reservation
     ) -> Page:
         """Render the page and send it unless it is a stream."""
         path, text = scope["path"], scope["query_string"].decode("latin-1")
@@ -217,9 +217,7 @@ class SiteAdapter:
         for task in self._stream_tasks:
             task.cancel()
 
-    async def _stream(
-        self, page: Page, more: AsyncGenerator[bytes, None], client: str, receive: "Receive", send: "Send"
-    ) -> None:
+    async def _stream(self, page: Page, more: AsyncGenerator[bytes], client: str, receive: Receive, send: Send) -> None:
         """Stream until the client leaves, the page ends or the server stops. An error in `more` is swallowed."""
 
         async def send_now(message: Any) -> None:
@@ -259,7 +257,7 @@ def _accepts_gzip(scope: Mapping[str, Any]) -> bool:
     return any(_GZIP.search(value.lower()) for name, value in scope["headers"] if name == b"accept-encoding")
 
 
-async def _send_headers(page: Page, send: "Send", *extra_headers: tuple[bytes, bytes]) -> None:
+async def _send_headers(page: Page, send: Send, *extra_headers: tuple[bytes, bytes]) -> None:
     own = dict(page.headers)
     defaults = (header for header in _HEADERS if header[0] not in own)
     headers = [(b"content-type", page.kind.encode()), *defaults, *page.headers, *extra_headers]
@@ -269,12 +267,12 @@ async def _send_headers(page: Page, send: "Send", *extra_headers: tuple[bytes, b
     await send({"type": "http.response.start", "status": page.status, "headers": headers})
 
 
-async def _send_whole(page: Page, send: "Send") -> None:
+async def _send_whole(page: Page, send: Send) -> None:
     await _send_headers(page, send, (b"content-length", str(len(page.body)).encode()))
     await send({"type": "http.response.body", "body": page.body})
 
 
-async def _send_parts(page: Page, more: AsyncGenerator[bytes, None], send: "Send") -> None:
+async def _send_parts(page: Page, more: AsyncGenerator[bytes], send: Send) -> None:
     await _send_headers(page, send)
     await send({"type": "http.response.body", "body": page.body, "more_body": True})
     async for part in more:
@@ -282,6 +280,6 @@ async def _send_parts(page: Page, more: AsyncGenerator[bytes, None], send: "Send
     await send({"type": "http.response.body", "body": b""})
 
 
-async def _wait_for_disconnect(receive: "Receive") -> None:
+async def _wait_for_disconnect(receive: Receive) -> None:
     while (await receive())["type"] != "http.disconnect":
         pass

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache
 from itertools import islice
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import EthereumTransaction
@@ -20,7 +20,7 @@ SHOWN_MAX = 1_000
 _checksummed = lru_cache(4 * SHOWN_MAX)(checksum_address)
 
 # One sender's rendered transactions by nonce, or by hash if the ledger has no nonces.
-_ByNonce: TypeAlias = dict[str, Any]
+type _ByNonce = dict[str, Any]
 
 
 def status(context: Context) -> dict[str, str]:

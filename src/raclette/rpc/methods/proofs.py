@@ -50,7 +50,7 @@ def not_verifiable(protocol: str) -> Refused:
     )
 
 
-def _require_terms(view: NodeView) -> "Terms":
+def _require_terms(view: NodeView) -> Terms:
     terms = view.terms()
     if terms is None:
         raise refusal(not_verifiable(view.consensus()["protocol"]))

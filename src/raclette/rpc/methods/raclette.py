@@ -416,7 +416,7 @@ async def _memos_in_block(context: Context, block: Block, address: bytes) -> lis
 def _decode(context: Context, raw: bytes) -> Transaction | None:
     try:
         return context.view.ledger.decode(raw)
-    except (Refused, DecodeError):
+    except Refused, DecodeError:
         return None
 
 

@@ -61,7 +61,7 @@ def no_terms(name: str) -> Refused:
     )
 
 
-def describe_record(term: "Term", record: "TermRecord", silent: Collection[bytes] = ()) -> dict[str, Any]:
+def describe_record(term: Term, record: TermRecord, silent: Collection[bytes] = ()) -> dict[str, Any]:
     """Return `record`, which is that of `term` or is proposed to follow it, as JSON data.
 
     "seats" is the total weight, and "quorum" the weight that decides. "may_be_offline" is how many more validators can
@@ -84,18 +84,18 @@ def describe_record(term: "Term", record: "TermRecord", silent: Collection[bytes
     }
 
 
-def reset_id(reset: "Border") -> str:
+def reset_id(reset: Border) -> str:
     """Return the hash by which operators compare a reset."""
     return hex_data(sha256(reset.encode())[:RESET_ID_BYTES])
 
 
-def describe_resets(borders: "Sequence[Border]") -> list[dict[str, Any]]:
+def describe_resets(borders: Sequence[Border]) -> list[dict[str, Any]]:
     """Return the resets among these borders as JSON data."""
     return [{"term": border.record.number, "id": reset_id(border)} for border in borders if border.is_reset]
 
 
 def describe_term(
-    terms: "Terms", proposals: "Sequence[Proposal]", certified: Header, silent: Collection[bytes]
+    terms: Terms, proposals: Sequence[Proposal], certified: Header, silent: Collection[bytes]
 ) -> dict[str, Any]:
     """Return the current term and its open proposals as JSON data.
 
@@ -138,12 +138,12 @@ def summarise_term(view: NodeView) -> dict[str, Any] | None:
     }
 
 
-def _silent_nodes(view: NodeView, facts: "Facts") -> tuple[bytes, ...]:
+def _silent_nodes(view: NodeView, facts: Facts) -> tuple[bytes, ...]:
     """Return the ids of the connected validators that do not sign or vote, plus this node if it does not sign."""
     return (*facts.silent, *facts.abstainers, *(() if facts.signs else (view.node_id,)))
 
 
-def _require_terms(view: NodeView) -> "Terms":
+def _require_terms(view: NodeView) -> Terms:
     history = view.terms()
     if history is None:
         raise refusal(no_terms(view.consensus()["protocol"]))

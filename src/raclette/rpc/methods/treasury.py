@@ -20,7 +20,7 @@ def register(table: MethodTable) -> None:
     """Add this file's methods."""
 
     @cache
-    def shared_books() -> "Books":
+    def shared_books() -> Books:
         from raclette.rpc.books import Books  # other chains do not load the treasury
 
         return Books()

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.encoding import encode_to_keep
@@ -12,7 +12,6 @@ if TYPE_CHECKING:  # the Python EVM is imported only for tracing
     from raclette.ledgers.evm.plain.frame import Call, CallResult, Frame
     from raclette.ledgers.evm.schedule import Opcode
 
-T = TypeVar("T")
 
 # Opcodes between two time checks: about half a millisecond.
 STEPS_PER_CHECK = 256
@@ -47,7 +46,7 @@ class Budget:
         if time.monotonic() > self._deadline:
             raise server_error(f"execution timeout: a trace may take {self._limits.trace_s:g} s")
 
-    def each(self, items: Iterable[T]) -> Iterator[T]:
+    def each[T](self, items: Iterable[T]) -> Iterator[T]:
         """Yield the items, checking the budget before each."""
         for item in items:
             self.pause_and_check()
@@ -72,11 +71,11 @@ class Bounded:
     def __init__(self, budget: Budget) -> None:
         self._budget = budget
 
-    def enter(self, call: "Call") -> None:
+    def enter(self, call: Call) -> None:
         """Do nothing."""
 
-    def step(self, frame: "Frame", opcode: "Opcode | None") -> None:
+    def step(self, frame: Frame, opcode: Opcode | None) -> None:
         self._budget.step()
 
-    def leave(self, frame: "Frame", ending: "CallResult") -> None:
+    def leave(self, frame: Frame, ending: CallResult) -> None:
         """Do nothing."""

@@ -81,7 +81,7 @@ class CallTree:
         # A SELFDESTRUCT that is about to run. `leave` records it if it has succeeded.
         self._self_destruct: TracedCall | None = None
 
-    def enter(self, call: "Call") -> None:
+    def enter(self, call: Call) -> None:
         # A delegated call is shown as a call from the running contract to the owner of the code.
         is_delegated = call.kind in ("DELEGATECALL", "CALLCODE")
         traced = TracedCall(
@@ -105,7 +105,7 @@ class CallTree:
             self._call_stack[-1].calls += 1
         self.calls.append(traced)
 
-    def step(self, frame: "Frame", opcode: Opcode | None) -> None:
+    def step(self, frame: Frame, opcode: Opcode | None) -> None:
         """Record the log of a preceding successful LOG, and prepare the entry of a SELFDESTRUCT."""
         self._budget.step()
         # No callback follows an opcode, so a LOG is noticed one step later. `opcode` is None for an undefined one.
@@ -123,7 +123,7 @@ class CallTree:
                 opcode.name, len(self._call_stack), owner, frame.stack[-1].to_bytes(32)[12:], balance
             )
 
-    def leave(self, frame: "Frame", ending: "CallResult") -> None:
+    def leave(self, frame: Frame, ending: CallResult) -> None:
         if self._self_destruct is not None and ending.error is None:
             self._add(self._self_destruct)
         self._self_destruct = None
@@ -135,7 +135,7 @@ class CallTree:
         self._budget.charge_bytes(len(ending.output))
 
 
-def explain_failure(frame: "Frame", ending: "CallResult") -> str:
+def explain_failure(frame: Frame, ending: CallResult) -> str:
     """Return geth's error message for a failed call."""
     number, stack_size = frame.code.padded[frame.pc - 1], len(frame.stack)
     # None if undefined in this hard fork. `takes` and `leaves` count the stack words that it pops and pushes.
@@ -158,7 +158,7 @@ def opcode_name(number: int, opcode: Opcode | None) -> str:
     return "DIFFICULTY" if number == Op.PREVRANDAO else opcode.name
 
 
-def failed_to_store_code(frame: "Frame", ending: "CallResult") -> bool:
+def failed_to_store_code(frame: Frame, ending: CallResult) -> bool:
     """Return whether the init code succeeded but the returned code could not be stored."""
     is_about_code = ending.error in ("out-of-gas", "code-size", "reserved-code")
     # Negative gas would mean that RETURN itself ran out of gas.

@@ -37,7 +37,7 @@ class _RunningOpcode:
     memory, and `store` its write to storage. `cost` is set only if it has started a subcall.
     """
 
-    frame: "Frame"
+    frame: Frame
     pc: int
     gas: int
     leaves: int
@@ -60,7 +60,7 @@ class OpcodeTree:
         """Return the JSON."""
         return b"".join(self._parts)
 
-    def enter(self, call: "Call") -> None:
+    def enter(self, call: Call) -> None:
         if self._running and (caller := self._running[-1]) is not None:
             caller.cost = caller.gas - caller.frame.gas
             self._write(b'{"sub":')
@@ -68,7 +68,7 @@ class OpcodeTree:
         self._running.append(None)
         self._is_first_in_call = True
 
-    def step(self, frame: "Frame", opcode: Opcode | None) -> None:
+    def step(self, frame: Frame, opcode: Opcode | None) -> None:
         """Finish the previous opcode's entry and begin the next. `opcode` is None for an undefined byte."""
         self._budget.step()
         self._finish(frame)
@@ -84,13 +84,13 @@ class OpcodeTree:
         # `frame.pc` already points past the opcode's byte.
         self._running[-1] = _RunningOpcode(frame, frame.pc - 1, frame.gas, leaves, _memory_range(name, stack), store)
 
-    def leave(self, frame: "Frame", ending: "CallResult") -> None:
+    def leave(self, frame: Frame, ending: CallResult) -> None:
         self._finish(frame, has_failed=ending.error not in (None, "revert"))
         self._running.pop()
         self._write(b"]}")
         self._is_first_in_call = False
 
-    def _finish(self, frame: "Frame", *, has_failed: bool = False) -> None:
+    def _finish(self, frame: Frame, *, has_failed: bool = False) -> None:
         """Write the entry of the current call's last opcode."""
         running = self._running[-1]
         if running is None:

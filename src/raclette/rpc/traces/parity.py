@@ -128,18 +128,18 @@ def replay_tracer(wanted: Sequence[str]) -> Tracer:
 class _ObserverGroup:
     """An `ExecutionObserver` that forwards each event to several others."""
 
-    def __init__(self, observers: "Sequence[ExecutionObserver]") -> None:
+    def __init__(self, observers: Sequence[ExecutionObserver]) -> None:
         self._observers = observers
 
-    def enter(self, call: "Call") -> None:
+    def enter(self, call: Call) -> None:
         for observer in self._observers:
             observer.enter(call)
 
-    def step(self, frame: "Frame", opcode: Opcode | None) -> None:
+    def step(self, frame: Frame, opcode: Opcode | None) -> None:
         for observer in self._observers:
             observer.step(frame, opcode)
 
-    def leave(self, frame: "Frame", ending: "CallResult") -> None:
+    def leave(self, frame: Frame, ending: CallResult) -> None:
         for observer in self._observers:
             observer.leave(frame, ending)
 

@@ -10,7 +10,7 @@ A `Message` is a transaction in the form that the EVM executes (`Transaction.pre
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from raclette.chain.block import Block
 from raclette.chain.ledger import BlockContext, StateReader, StateWriter
@@ -28,8 +28,6 @@ from raclette.rpc.traces.budget import Budget
 
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
     from raclette.ledgers.evm.plain.tracing import ExecutionObserver
-
-T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -49,7 +47,7 @@ class ReplayedTransaction:
     # The JSON fields that name the block and transaction in Parity's traces; empty for a call outside any block.
     place: Mapping[str, Any] = field(default_factory=dict)
 
-    def execute(self, watcher: "ExecutionObserver | None" = None, *, state: StateWriter | None = None) -> Result:
+    def execute(self, watcher: ExecutionObserver | None = None, *, state: StateWriter | None = None) -> Result:
         """Execute the transaction. Raises Refused if it is invalid.
 
         A `watcher` needs the slow Python EVM. `state` is an optional wrapper of `self.state` to execute on.
@@ -61,7 +59,7 @@ class ReplayedTransaction:
         return result
 
 
-Tracer: TypeAlias = Callable[[ReplayedTransaction], bytes]
+type Tracer = Callable[[ReplayedTransaction], bytes]
 """A function that executes a transaction and returns its trace as encoded JSON."""
 
 
@@ -164,7 +162,7 @@ async def trace_read_only_call(context: Context, call: ReadOnlyCall, tracer: Tra
     return await _run_in_trace_thread(context, work)
 
 
-async def _run_in_trace_thread(context: Context, work: Callable[[], T]) -> T:
+async def _run_in_trace_thread[T](context: Context, work: Callable[[], T]) -> T:
     """Run `work` in the trace thread. Raises RpcError, also for a transaction that the ledger refuses."""
     try:
         return await context.lookup.trace(context.client, work)

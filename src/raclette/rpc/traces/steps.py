@@ -29,7 +29,7 @@ class StepOptions(NamedTuple):
 class _Step(NamedTuple):
     """A running step, whose cost is known at the next event. `slot` is the slot that it accesses."""
 
-    frame: "Frame"
+    frame: Frame
     fields: dict[str, Any]
     slot: int | None
 
@@ -44,11 +44,11 @@ class StepLog:
         # By contract, the slots that it has read or written so far.
         self._slots: dict[bytes, dict[str, str]] = {}
 
-    def enter(self, call: "Call") -> None:
+    def enter(self, call: Call) -> None:
         """Finish the calling step. The gas forwarded to a contract creation is not part of its cost."""
         self._finish_step(forwarded_gas=call.gas if call.creates else 0)
 
-    def step(self, frame: "Frame", opcode: Opcode | None) -> None:
+    def step(self, frame: Frame, opcode: Opcode | None) -> None:
         """Log an opcode. The implicit STOP of empty code is not logged."""
         self._budget.step()  # counts the opcode towards the trace's limits
         self._finish_step()
@@ -65,7 +65,7 @@ class StepLog:
         }
         self._running = _Step(frame, fields | self._machine_state(frame), self._accessed_slot(frame, name))
 
-    def leave(self, frame: "Frame", ending: "CallResult") -> None:
+    def leave(self, frame: Frame, ending: CallResult) -> None:
         """Finish the call's last step, with the call's error if it failed.
 
         If a creation failed only because its code could not be stored, the last step (RETURN) has succeeded.
@@ -79,7 +79,7 @@ class StepLog:
             fields["error"] = explain_failure(frame, ending)
             self._record(fields)
 
-    def _machine_state(self, frame: "Frame") -> dict[str, Any]:
+    def _machine_state(self, frame: Frame) -> dict[str, Any]:
         options = self._options
         fields: dict[str, Any] = {}
         if options.stack:
@@ -93,7 +93,7 @@ class StepLog:
             fields["refund"] = frame.world.refund
         return fields
 
-    def _accessed_slot(self, frame: "Frame", name: str) -> int | None:
+    def _accessed_slot(self, frame: Frame, name: str) -> int | None:
         return frame.stack[-1] if self._options.storage and name in ("SLOAD", "SSTORE") and frame.stack else None
 
     def _finish_step(self, forwarded_gas: int = 0) -> None:

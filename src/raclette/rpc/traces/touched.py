@@ -38,7 +38,7 @@ class Touched(NamedTuple):
 
 
 def execute_recording_accesses(
-    replayed: ReplayedTransaction, watcher: "ExecutionObserver | None" = None
+    replayed: ReplayedTransaction, watcher: ExecutionObserver | None = None
 ) -> tuple[list[Touched], bytes]:
     """Execute the transaction; return the accessed accounts by address and its output. Raises Refused."""
     witness, message = Witness(replayed.state), replayed.message

@@ -27,12 +27,12 @@ class Transfers(Bounded):
         self._call_starts: list[int] = []
         self._real_logs: Sequence[Log] = ()
 
-    def enter(self, call: "Call") -> None:
+    def enter(self, call: Call) -> None:
         self._call_starts.append(len(self._transfers))
         if call.paid and call.value:  # not `paid`: the callee only sees the value, as in DELEGATECALL
             self._record(call.sender, call.address, call.value)
 
-    def step(self, frame: "Frame", opcode: Opcode | None) -> None:
+    def step(self, frame: Frame, opcode: Opcode | None) -> None:
         super().step(frame, opcode)
         self._real_logs = frame.world.logs
         if opcode is not None and opcode.name == "SELFDESTRUCT" and frame.stack:
@@ -41,7 +41,7 @@ class Transfers(Bounded):
                 # The recipient's address is the low 20 bytes of the top stack word.
                 self._record(owner, frame.stack[-1].to_bytes(32)[12:], balance)
 
-    def leave(self, frame: "Frame", ending: "CallResult") -> None:
+    def leave(self, frame: Frame, ending: CallResult) -> None:
         """Drop the call's transfers if it failed."""
         start = self._call_starts.pop()
         if ending.error is not None:

@@ -14,7 +14,7 @@ The inner engine may be a `RuleEngine`: a variant of Bitcoin's rules, whose bloc
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -44,7 +44,7 @@ POLL_NS = 20 * MILLISECOND
 _MINING_TIMERS = (MINE, REFRESH)  # at either, the block to mine (the *candidate*) is built anew
 
 # Chooses a block's timestamp from the true time and the earliest time that the rules accept, all in ns.
-Clock: TypeAlias = Callable[[int, int], int]
+type Clock = Callable[[int, int], int]
 
 
 def true_clock(now: int, earliest: int) -> int:

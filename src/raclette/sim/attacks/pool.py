@@ -36,7 +36,7 @@ class _Entry(Linked):
 
     __slots__ = ("block", "hash", "number", "parent", "public", "work")
 
-    def __init__(self, header: Header, parent: "_Entry | None", block: Block | None) -> None:
+    def __init__(self, header: Header, parent: _Entry | None, block: Block | None) -> None:
         self.hash = header.hash
         self.number = header.number
         self.parent = parent

@@ -1,7 +1,7 @@
 """Types for a malicious client's attack: its accounts and its timed submissions."""
 
 from collections.abc import Callable, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.chain.presets import sample_key
 from raclette.primitives.keys import AccountKey
@@ -32,7 +32,7 @@ class AttackAccounts:
         self.chain_id = chain_id
 
 
-ClientAttack: TypeAlias = Callable[[AttackAccounts, Random], Sequence[Attempt]]
+ClientAttack = Callable[[AttackAccounts, Random], Sequence[Attempt]]
 
 
 def accounts_of(mischief: int) -> int:

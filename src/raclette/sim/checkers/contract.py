@@ -10,7 +10,7 @@ event such as a new head. TERM-n are rules of spec/terms.md.
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
-from typing import Any, Literal, NamedTuple, Protocol, TypeAlias
+from typing import Any, Literal, NamedTuple, Protocol
 
 from raclette.chain.genesis import Genesis
 from raclette.node.host import Notice
@@ -28,8 +28,8 @@ from raclette.sim.world import World
 
 # "always": an invariant. "sometimes": an event, such as progress, without which the run proves nothing; the checker
 # itself must report its absence. A violation fails the run in both modes, but the report also lists the second kind.
-Mode: TypeAlias = Literal["always", "sometimes"]
-ViewOf: TypeAlias = Callable[[Host], NodeView]
+type Mode = Literal["always", "sometimes"]
+type ViewOf = Callable[[Host], NodeView]
 
 
 class RunViolation(NamedTuple):

@@ -2,13 +2,12 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from raclette.chain.validator_registry import Member
 from raclette.primitives.signing import Claim
 
 # One interpretation of a piece of evidence: signatures (claims) of one author that convict it if all are valid.
-Reading: TypeAlias = tuple[Claim, ...]
+type Reading = tuple[Claim, ...]
 
 
 @dataclass(frozen=True)

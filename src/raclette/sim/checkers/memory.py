@@ -4,7 +4,7 @@ It reads private attributes, so that nodes need no instrumentation.
 """
 
 from collections.abc import Callable, Iterable
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.node.consensus.block_reassembly import ASSEMBLIES_MAX
 from raclette.node.consensus.consensus_gossip import PUBLIC_FRAMES_MAX
@@ -32,7 +32,7 @@ class Size(NamedTuple):
     limit: int
 
 
-Instrument: TypeAlias = Callable[[Node], Iterable[Size]]
+type Instrument = Callable[[Node], Iterable[Size]]
 
 
 def node_sizes(node: Node) -> Iterable[Size]:

@@ -7,7 +7,7 @@ permission. A *change* is an administrator's transaction with a *line* of text s
 
 import re
 from collections.abc import Iterable
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.chain.genesis import Genesis
 from raclette.chain.ledger import Transaction
@@ -17,7 +17,7 @@ from raclette.sim.usage.accounts import FACTORY
 
 # Pairs of (permission, subject). ("revoked", node id) marks a node whose `connect` was revoked. The model also keeps
 # the `ROLES` of the secret election here, although the ledger does not store them with the permissions.
-Lists: TypeAlias = frozenset[tuple[str, bytes]]
+type Lists = frozenset[tuple[str, bytes]]
 ROLES = ("voter", "trustee")
 NOT_PERMITTED, MALFORMED, OWN_ADMIN = REASONS = ("not-permitted", "bad-permission-change", "own-admin")
 # The address to which changes are sent.

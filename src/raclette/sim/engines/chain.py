@@ -306,7 +306,7 @@ class WorkChain(NoAccounts):
         """Store a block's certificate without making the block final."""
         self._certificates[block_hash] = certificate
 
-    def durable_copy(self) -> "WorkChain":
+    def durable_copy(self) -> WorkChain:
         """Return what survives a crash: the final branch and its certificates."""
         copy = WorkChain(self.registry, self.chain_id)
         copy._canonical = self._canonical[: self.finalized.number + 1]

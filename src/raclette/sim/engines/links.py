@@ -15,8 +15,6 @@ Unlike in the simulation of whole nodes, votes cannot overtake queued blocks, th
 no connection has to be set up.
 """
 
-from typing import TypeAlias
-
 from raclette.primitives.randomness import mix64
 from raclette.primitives.units import SECOND
 from raclette.sim.engines.fault_plan import MILLION, FaultPlan, LinkNoise
@@ -37,7 +35,7 @@ _DELAY, _LOSS, _REORDER, _REORDER_DELAY, _DUPLICATE, _DUPLICATE_DELAY = range(6)
 
 # What becomes of one frame: (arrival time or reason for the loss, arrival time of a duplicate or 0, the frame's
 # sequence number on its link).
-Fate: TypeAlias = tuple[int, int, int]
+type Fate = tuple[int, int, int]
 
 
 def link_key(seed: int, sender: int, receiver: int) -> int:

@@ -15,7 +15,7 @@ the last threshold was reached. That is only a test: the row stays allocated unt
 
 from collections.abc import Hashable
 from operator import itemgetter
-from typing import Any, TypeAlias
+from typing import Any
 
 import numpy as np
 import numpy.typing as npt
@@ -35,7 +35,7 @@ ROWS_MIN, ROWS_MAX = 8, 512
 COLLECT_AT_MIN = 12
 _KEY_MAX = (1 << 62) - 1
 # (time, node, order) of the vote with which a count reaches its next threshold.
-Wake: TypeAlias = tuple[int, int, int]
+type Wake = tuple[int, int, int]
 NO_WAKE: Wake = (NEVER, 0, 0)
 
 

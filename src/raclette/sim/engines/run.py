@@ -238,7 +238,7 @@ class EnginesRun:
         self.failure: Failure | None = None
 
     @classmethod
-    def make(cls, **arguments: Any) -> "EnginesRun":
+    def make(cls, **arguments: Any) -> EnginesRun:
         """Create a run with the defaults of `run_engines`."""
         return cls(**(_DEFAULTS | arguments))
 

@@ -17,7 +17,7 @@ callbacks. Their order never depends on insertion (see `schedule`). Times are vi
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from heapq import heappop, heappush
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from raclette.chain.header import Header
 from raclette.engine.contract import Engine, optional_members
@@ -66,9 +66,9 @@ _TRACE_CODES = {
 }
 
 # The callback of a queued event.
-Action: TypeAlias = Callable[[Any], None]
+type Action = Callable[[Any], None]
 # Makes an engine from the node's index, its chain and its persisted records.
-EngineMaker: TypeAlias = Callable[[int, WorkChain, dict[bytes, bytes]], Engine]
+type EngineMaker = Callable[[int, WorkChain, dict[bytes, bytes]], Engine]
 
 
 @dataclass(slots=True)

@@ -16,7 +16,7 @@ reusable *row* of per-node state in `net`. An *orphan* is a block that waits for
 """
 
 from collections.abc import Callable
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
@@ -69,7 +69,7 @@ from raclette.sim.miners import TIME_REFRESH_MS
 from raclette.sim.relay_network import KEPT, RelayNetwork
 
 Ints = npt.NDArray[Any]
-ProgressCallback: TypeAlias = Callable[[int], object]
+type ProgressCallback = Callable[[int], object]
 
 # Timers by number, in the order in which the engine first sets them. Both start a new search: REFRESH_TIMER when an
 # engine would renew its block's timestamp, and MINE_TIMER `SETTLE_NS` (the 2 ms) after a change of head.

@@ -24,7 +24,7 @@ variables, whose indices are imported. `miners` is any named tuple with these ar
 """
 
 from hashlib import blake2b
-from typing import Any, TypeVar
+from typing import Any
 
 import numpy as np
 import numpy.typing as npt
@@ -62,7 +62,6 @@ from raclette.sim.timers import SEAL, TIMER
 Ints = npt.NDArray[Any]
 # The arrays of a run, see above.
 MinerArrays = Any
-Arrays = TypeVar("Arrays", bound=Any)
 
 # Indices of `meta`. A loop's own indices begin at SHARED_META.
 # - BLOCKS_WANTED, BLOCKS_MINED: how many to mine, and how many are mined.
@@ -315,7 +314,7 @@ class FiredDigest:
         return self._hash.hexdigest()
 
 
-def make_room(reason: int, storage: RelayStorage, miners: Arrays, fired: FiredDigest) -> Arrays:
+def make_room[Arrays: Any](reason: int, storage: RelayStorage, miners: Arrays, fired: FiredDigest) -> Arrays:
     """Handle a result of `room_needed`; return the `miners` to continue with. `storage` owns the relay's arrays."""
     if reason == HEAP_FULL:
         storage.grow_heap()

@@ -151,7 +151,7 @@ class RelayStorage:
             return finished
         row = int(self.net.slots[slot, ROW])
         # The states from HELD on mean that the node has checked the block, or has made it.
-        return np.where(self.net.state[row] >= HELD, self.net.times[row], -1)
+        return np.asarray(np.where(self.net.state[row] >= HELD, self.net.times[row], -1))
 
 
 class FastRelay:

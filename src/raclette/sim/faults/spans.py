@@ -5,7 +5,7 @@ effects. Times are ns from the start of the run, and nodes are named by their in
 """
 
 from collections.abc import Iterable, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.sim.faults.clock import SkipTime
 from raclette.sim.faults.contract import Fault
@@ -48,7 +48,7 @@ class Delayed(NamedTuple):
     extra_ns: int
 
 
-Effect: TypeAlias = Down | Paused | Deaf | Blocked | Delayed | Impairment
+type Effect = Down | Paused | Deaf | Blocked | Delayed | Impairment
 
 
 class Span(NamedTuple):

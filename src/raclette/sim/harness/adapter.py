@@ -140,7 +140,7 @@ class Adapter(ABC):
         """Draw parameters that keep a run of whole nodes short; unless `plain`, draw the other parameters too."""
         return {}
 
-    def fit_nodes(self, config: "SimConfig") -> "SimConfig":
+    def fit_nodes(self, config: SimConfig) -> SimConfig:
         """Adjust a drawn run of whole nodes so that its liars stay within what the protocol tolerates."""
         return config
 

@@ -19,7 +19,7 @@ A protocol exports its class as `ADVERSARY` in `lab.adversary`. Otherwise it get
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -40,11 +40,6 @@ if TYPE_CHECKING:
 REMEMBERED_MAX, NODE_REMEMBERED_MAX = 32, 64
 # For subclasses' lies: a view, round or height that no honest replica reaches.
 FAR = 1 << 40
-
-C = TypeVar("C")
-N = TypeVar("N", bound=CommitteeCore)
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 @dataclass
@@ -67,7 +62,7 @@ class Position(NamedTuple):
     height: int
 
 
-class Adversary(Generic[C]):
+class Adversary[C]:
     """Adversary of a replica whose engine keeps its protocol state in a *core* of type `C`.
 
     As it stands, it offers two lies that suit any protocol: "withhold", and "relabel", which changes a value in the
@@ -100,7 +95,7 @@ class Adversary(Generic[C]):
     # Kinds of messages that carry mined blocks, beside the proposals.
     mined: Sequence[str] = ()
 
-    def __init__(self, replica: "Replica | BareReplica", random: Random, capacity: int = REMEMBERED_MAX) -> None:
+    def __init__(self, replica: Replica | BareReplica, random: Random, capacity: int = REMEMBERED_MAX) -> None:
         """Control `replica`; each memory keeps `capacity` entries."""
         self.replica = replica
         self.random = random
@@ -131,7 +126,7 @@ class Adversary(Generic[C]):
         """Return whether a liar may replace this outgoing message of a whole node. An override may also record it."""
         return True
 
-    def remember(self, memory: dict[K, V], key: K, value: V) -> None:
+    def remember[K, V](self, memory: dict[K, V], key: K, value: V) -> None:
         """Store an entry, evicting the oldest beyond `capacity`."""
         keep(memory, key, value, self.capacity)
 
@@ -297,7 +292,7 @@ class Adversary(Generic[C]):
         return None
 
 
-class CommitteeAdversary(Adversary[N]):
+class CommitteeAdversary[N: CommitteeCore](Adversary[N]):
     """Adversary whose `core.committee` numbers the voting replicas from 0.
 
     Its memory of blocks replaces the base class's, and holds `capacity` heights of `capacity` hashes each. A subclass
@@ -361,7 +356,7 @@ def find_adversary(protocol: Protocol, default: type[Adversary[Any]] | None = No
     return getattr(protocol.lab("adversary"), "ADVERSARY", default or generic)
 
 
-def keep(memory: dict[K, V], key: K, value: V, most: int = NODE_REMEMBERED_MAX) -> None:
+def keep[K, V](memory: dict[K, V], key: K, value: V, most: int = NODE_REMEMBERED_MAX) -> None:
     """Store a value, evicting the oldest beyond `most`."""
     memory[key] = value
     while len(memory) > most:
@@ -401,7 +396,7 @@ def rival_block(
     try:
         block = chain.build(parent, draft)
         chain.check(block)  # also stores the block in the chain's tree
-    except (Misuse, PeerFault):
+    except Misuse, PeerFault:
         return None  # a branch that is no longer kept
     if block.hash == header.hash or not (block.transactions or empty):
         return None

@@ -66,20 +66,20 @@ class Checker:
     # True on whole nodes, which call `sample`. Elsewhere `after` must do that work itself.
     sampled = False
 
-    def after(self, replica: "Replica", event: Event, effects: tuple[Effect, ...]) -> None:
+    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         """Check an event of any instance, Byzantine ones included, and its effects."""
 
-    def booted(self, replica: "Replica", records: Mapping[bytes, bytes]) -> None:
+    def booted(self, replica: Replica, records: Mapping[bytes, bytes]) -> None:
         """Note the records from which an instance's engine was created. Only worlds of engines call this."""
 
-    def interrupted(self, replica: "Replica", event: Event, effects: tuple[Effect, ...]) -> None:
+    def interrupted(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         """Check an event that a crash cuts short, in place of `after`. Only worlds of engines call this."""
 
-    def said(self, replica: "Replica", message: Message) -> None:
+    def said(self, replica: Replica, message: Message) -> None:
         """Check a message that an honest instance sends, before any loss."""
 
-    def finalized(self, replica: "Replica", block: Block, certificate: bytes) -> None:
+    def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         """Check a block that an honest instance finalised."""
 
-    def sample(self, replica: "Replica") -> None:
+    def sample(self, replica: Replica) -> None:
         """Check the state of an honest whole node between events: once a virtual second, and at the end."""

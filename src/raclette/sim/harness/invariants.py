@@ -13,7 +13,7 @@ A *claim* is an unverified (author, digest, signature). A *seat* is a unit of vo
 
 from collections.abc import Callable, Iterable, Mapping, Set
 from types import MappingProxyType
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain
@@ -34,7 +34,7 @@ from raclette.sim.log import short_hash
 from raclette.store.memory import MemoryStore
 
 # Function that returns an engine's collections as (name, size, bound).
-Sizes: TypeAlias = Callable[[Any], Iterable[tuple[str, int, int]]]
+Sizes = Callable[[Any], Iterable[tuple[str, int, int]]]
 
 
 def adopted(effects: tuple[Effect, ...]) -> bytes:

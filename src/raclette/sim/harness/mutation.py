@@ -7,11 +7,10 @@ because they pass the checks of format and signature, and reach the protocol's o
 
 from collections.abc import Mapping, Sequence
 from dataclasses import fields, is_dataclass, replace
-from typing import Any, TypeVar
+from typing import Any
 
 from raclette.primitives.randomness import Random
 
-M = TypeVar("M")
 _U64_MAX = (1 << 64) - 1
 
 
@@ -35,7 +34,7 @@ def step(value: Any, random: Random, known: Sequence[Any]) -> Any:
     return random.choice(others) if others else value
 
 
-def mutate_field(message: M, known: Mapping[str, Sequence[Any]], random: Random) -> M:
+def mutate_field[M](message: M, known: Mapping[str, Sequence[Any]], random: Random) -> M:
     """Return the dataclass `message` with one field changed by `step`, if any can be. Raises TypeError for other types.
 
     `known` maps the eligible fields to their alternative values.

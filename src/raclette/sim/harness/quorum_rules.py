@@ -36,30 +36,30 @@ def committee_parameters(drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict
     return {**drawn, **weights, "validators": ["0x" + node_id.hex() for node_id in ids]}
 
 
-def weights_of(world: "EngineWorld") -> Sequence[int]:
+def weights_of(world: EngineWorld) -> Sequence[int]:
     """Return the seats by replica number, one each by default. Not for protocols that elect their committees."""
     return world.parameters.get("weights") or [1] * len(world.ids)
 
 
-def weigh(world: "EngineWorld", numbers: Collection[int]) -> int:
+def weigh(world: EngineWorld, numbers: Collection[int]) -> int:
     """Return the seats of these replicas, each counted once."""
     weights = weights_of(world)
     return sum(map(weights.__getitem__, set(numbers)))
 
 
-def is_quorum(world: "EngineWorld", numbers: Collection[int], *, lies: bool = True) -> bool:
+def is_quorum(world: EngineWorld, numbers: Collection[int], *, lies: bool = True) -> bool:
     """Return whether these replicas own a quorum of seats; without `lies` that is a majority."""
     return weigh(world, numbers) >= quorum_of(sum(weights_of(world)), lies=lies)
 
 
-def require_weight(replica: "Replica", what: str, held: int, total: int, needed: int, unit: str = "seats") -> None:
+def require_weight(replica: Replica, what: str, held: int, total: int, needed: int, unit: str = "seats") -> None:
     """Raise Violation if the signers of `what` hold less than `needed` of `total` units."""
     if held < needed:
         raise Violation("certificates", f"{what} has signatures of only {held} of {total} {unit}", replica.number)
 
 
 def require_signers(
-    replica: "Replica", signers: Set[bytes], what: str, *, lies: bool = True, quorum: int | None = None
+    replica: Replica, signers: Set[bytes], what: str, *, lies: bool = True, quorum: int | None = None
 ) -> None:
     """Raise Violation unless these node ids all belong to the genesis committee and own a quorum of its seats.
 
@@ -74,14 +74,14 @@ def require_signers(
     require_weight(replica, what, held, total, quorum or quorum_of(total, lies=lies), unit)
 
 
-def signers_of(replica: "Replica", claims: Sequence[Claim], what: str) -> set[bytes]:
+def signers_of(replica: Replica, claims: Sequence[Claim], what: str) -> set[bytes]:
     """Return the authors of the claims. Raise Violation if a signature is invalid."""
     if not all(map(replica.world.signatures.holds, claims)):
         raise Violation("certificates", f"{what} has an invalid signature", replica.number)
     return {claim.author for claim in claims}
 
 
-def require_quorum(replica: "Replica", claims: Sequence[Claim], what: str, *, lies: bool = True) -> None:
+def require_quorum(replica: Replica, claims: Sequence[Claim], what: str, *, lies: bool = True) -> None:
     """Raise Violation unless the claims are valid signatures of a quorum of distinct replicas."""
     require_signers(replica, signers_of(replica, claims, what), what, lies=lies)
 
@@ -105,7 +105,7 @@ def turns_of(weights: Sequence[int], *, alternate: bool) -> list[int]:
     return turns
 
 
-def require_turn(replica: "Replica", leader: int, turn: int) -> None:
+def require_turn(replica: Replica, leader: int, turn: int) -> None:
     """Raise Violation unless replica number `leader` leads that turn."""
     parameters = replica.world.parameters
     turns = turns_of(weights_of(replica.world), alternate=parameters.get("alternate", False))
@@ -140,10 +140,10 @@ class Patience(Checker, ABC):
         self._known: dict[int, tuple[int, int, int, int]] = {}
 
     @abstractmethod
-    def gives_up(self, replica: "Replica", event: Event, effects: tuple[Effect, ...]) -> bool:
+    def gives_up(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> bool:
         """Return whether the replica timed out on one more leader in this event."""
 
-    def after(self, replica: "Replica", event: Event, effects: tuple[Effect, ...]) -> None:
+    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         """Check the effects of one event; the harness calls this after each. The timer's last setting counts."""
         if not replica.honest:
             return
@@ -158,7 +158,7 @@ class Patience(Checker, ABC):
         if finalizes or gave_up or delay is not None:
             self._follow(replica, delay, finalizes=finalizes, gave_up=gave_up)
 
-    def _follow(self, replica: "Replica", delay: int | None, *, finalizes: bool, gave_up: bool) -> None:
+    def _follow(self, replica: Replica, delay: int | None, *, finalizes: bool, gave_up: bool) -> None:
         """Update the range of doublings after an event, and check the `delay` to which it set the timer.
 
         `delay` is in ns; None if the timer was not set.

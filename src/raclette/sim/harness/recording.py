@@ -4,14 +4,13 @@ from collections import deque
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import TypeAlias
 
 from raclette.engine.effects import Effect
 from raclette.engine.events import Event
 
 EVENTS_KEPT = 2_000
 # An engine's name, an event, and its effects.
-Recorded: TypeAlias = deque[tuple[str, Event, tuple[Effect, ...]]]
+type Recorded = deque[tuple[str, Event, tuple[Effect, ...]]]
 _CURRENT: ContextVar[Recorded | None] = ContextVar("recording", default=None)
 
 

@@ -145,7 +145,7 @@ class Replica:
     `engine`, and hands it `Started`. Events then go through `handle` until `crash`.
     """
 
-    def __init__(self, world: "EngineWorld", place: int, number: int, node_id: bytes) -> None:
+    def __init__(self, world: EngineWorld, place: int, number: int, node_id: bytes) -> None:
         self.world = world
         self.place = place
         self.number = number

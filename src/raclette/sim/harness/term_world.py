@@ -57,7 +57,7 @@ class TermReplica(Replica):
     `up` (not crashed), `boots` (starts so far) and `height` (that of its last final block).
     """
 
-    world: "TermWorld"
+    world: TermWorld
     running: Running
 
     def boot(self, chain: LightChain, records: Mapping[bytes, bytes]) -> None:

@@ -23,7 +23,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from heapq import heapify, heappop, heappush
-from typing import Any, ClassVar, TypeAlias
+from typing import Any, ClassVar
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -67,7 +67,7 @@ class Sync:
 
 SYNC = Sync()
 
-Twist: TypeAlias = Callable[[Replica, Message], Mapping[int, Sequence[Message]] | None]
+type Twist = Callable[[Replica, Message], Mapping[int, Sequence[Message]] | None]
 """Hook that maps receivers' places to what they get instead of a liar's message. Others, or all if None, get that."""
 
 

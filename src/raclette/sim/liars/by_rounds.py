@@ -7,7 +7,6 @@ holds the protocol's `adversary`, which forges them.
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Sequence
-from typing import Generic, TypeVar
 
 from raclette.engine.message import Message
 from raclette.node.host import HostEffect, NodeEvent, Transmit
@@ -20,10 +19,8 @@ from raclette.sim.liars.liar import Liar
 # Most decisions that are remembered. Old ones can go, since a round's messages are repeated only for a while.
 _ROUNDS_MAX = 256
 
-Decision = TypeVar("Decision")
 
-
-class LiarByRounds(Liar, ABC, Generic[Decision]):
+class LiarByRounds[Decision](Liar, ABC):
     """Liar whose subclass replaces, in `lie`, the consensus messages that its node sends."""
 
     def __init__(self, context: LiarContext) -> None:

@@ -11,7 +11,7 @@ only through the network, except that *accomplices*, the nodes with an equal `Li
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from raclette.node.host import HostedNode
 from raclette.primitives.errors import ConfigError
@@ -19,7 +19,7 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Signer, Verifier
 from raclette.protocols import Protocol, find_protocol
 
-MakeHonest: TypeAlias = Callable[[str], HostedNode]
+MakeHonest = Callable[[str], HostedNode]
 """`make(disk)` creates an honest node with the liar's key. "" selects the machine's normal disk.
 
 Any other name selects an extra disk, so that a liar can run two nodes that do not know of each other's votes.
@@ -33,7 +33,7 @@ class LiarSpec(NamedTuple):
     parameters: tuple[tuple[str, Any], ...] = ()
 
     @classmethod
-    def of(cls, name: str, **parameters: Any) -> "LiarSpec":
+    def of(cls, name: str, **parameters: Any) -> LiarSpec:
         """Create a spec from keyword parameters. A list becomes a tuple."""
         hashable = {key: tuple(value) if isinstance(value, list) else value for key, value in parameters.items()}
         return cls(name, tuple(sorted(hashable.items())))

@@ -7,7 +7,7 @@ which a *slot* is a list and an index. After a change, the liar signs the messag
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.chain.compact import encode_short_ids
 from raclette.chain.header import Header
@@ -34,8 +34,8 @@ _AUTHOR_SLOTS = 6
 # The invented bodies that the liar remembers, to answer requests for them.
 _BODIES_MAX = 64
 
-_Slot: TypeAlias = tuple[list[Any], int]
-Body: TypeAlias = tuple[bytes, ...]  # raw transactions
+type _Slot = tuple[list[Any], int]
+type Body = tuple[bytes, ...]  # raw transactions
 
 
 class _Encoded(list[Any]):

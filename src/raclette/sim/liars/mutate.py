@@ -7,7 +7,6 @@ Source: Winter et al., "Randomized Testing of Byzantine Fault Tolerant Algorithm
 """
 
 from collections.abc import Sequence
-from typing import TypeAlias
 
 from raclette.engine.message import Message
 from raclette.node.host import HostEffect, Transmit
@@ -16,7 +15,7 @@ from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.frames import can_forge
 
 # The decision for a round: (mutated message, ids of its receivers), or None if the node is honest in that round.
-Lie: TypeAlias = tuple[Message, frozenset[bytes]] | None
+Lie = tuple[Message, frozenset[bytes]] | None
 
 
 class Mutate(LiarByRounds[Lie]):

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from enum import IntEnum
 from itertools import cycle, islice
-from typing import Any, TypeVar
+from typing import Any
 
 from raclette.chain.block import BLOCK_BYTES_MAX
 from raclette.chain.ledger import Transaction
@@ -55,8 +55,6 @@ _IDS_PER_REQUEST, _FORWARDED_MAX = 20, 4_096
 _TIMER = "liar/move/"
 # The group of each field of a frame; a consensus message's depends on its body.
 _GROUP_OF_FIELD = dict.fromkeys(wire.ANSWERS.values(), "answers") | dict.fromkeys(wire.RATIONED.values(), "gossip")
-
-M = TypeVar("M", bound=Move)
 
 
 class _Purse(IntEnum):
@@ -110,7 +108,7 @@ class Planned(LyingNode):
 
     # Selection
 
-    def _active(self, kind: type[M]) -> list[M]:
+    def _active[M: Move](self, kind: type[M]) -> list[M]:
         elapsed_ms = (self._now - self._started_at) // MILLISECOND
         return [move for move in self.plan if isinstance(move, kind) and move.after_ms <= elapsed_ms]
 
@@ -137,7 +135,7 @@ class Planned(LyingNode):
         return super().alter_effects(now, effects)
 
     def send(self, now: int, frame: Transmit) -> Iterable[HostEffect]:
-        def selected(kind: type[M]) -> list[M]:
+        def selected[M: Move](kind: type[M]) -> list[M]:
             group = lambda: _group_of_frame(frame.frame)  # noqa: E731
             return [
                 m for m in self._active(kind) if isinstance(m, moves.OnFrames) and self._selects(m, frame.kind, group)

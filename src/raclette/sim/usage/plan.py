@@ -106,7 +106,7 @@ class Usage:
             if attempt.action not in KINDS:
                 raise ConfigError(f"usage.attempts.{index}.action: {attempt.action!r}; accepted are {', '.join(KINDS)}")
 
-    def simpler(self) -> Iterator["Usage"]:
+    def simpler(self) -> Iterator[Usage]:
         """Yield copies that each lack one part, with which the caller tries to reproduce a failing run."""
         if self.election:
             yield replace(self, election=0)

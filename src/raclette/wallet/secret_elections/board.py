@@ -57,7 +57,7 @@ class Board(NamedTuple):
     decryptions: dict[int, tally.Decryption]  # partial decryptions of `sum`, by trustee number from 1
     events: list[dict[str, Any]]  # the log of all the election's actions, in order; not checked in this module
 
-    def with_electorate(self, electorate: dict[str, Any] | None) -> "Board":
+    def with_electorate(self, electorate: dict[str, Any] | None) -> Board:
         """Return a copy whose status has `electorate`: a summary of the voters at the opening, and later changes."""
         return self._replace(status=self.status | {"electorate": electorate})
 

@@ -60,7 +60,7 @@ def _read_former(files: LinkFiles) -> list[tuple[str, str, str]]:
         stored = json.loads(path.read_bytes())
         if stored["format"] == FORMAT:
             return [(str(account), str(name), str(email)) for account, name, email in stored["former"]]
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         pass
     raise ConfigError(f"{path} is damaged or from a later version; this version reads only format {FORMAT}")
 

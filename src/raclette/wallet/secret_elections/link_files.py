@@ -46,7 +46,7 @@ class Invitation(NamedTuple):
         """The whole link."""
         return self.link.url(self.page)
 
-    def as_typed(self) -> "Invitation":
+    def as_typed(self) -> Invitation:
         """Remove the apostrophes with which the CSV file escapes a name or address that looks like a formula."""
         name, email = map(from_cell, (self.member.name, self.member.email))
         return self._replace(member=self.member._replace(name=name, email=email.strip()))

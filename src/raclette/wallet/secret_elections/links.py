@@ -61,7 +61,7 @@ class Link(NamedTuple):
     pin: str = ""
 
     @classmethod
-    def new(cls, name: str, role: str = VOTER) -> "Link":
+    def new(cls, name: str, role: str = VOTER) -> Link:
         """Draw a link."""
         return cls(name, role, new_secret())
 

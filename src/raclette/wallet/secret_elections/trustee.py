@@ -175,6 +175,6 @@ async def _send_unless_counted(session: Session, key: AccountKey, action: Decryp
     """Send an action. Ignore its failure if the result has been published meanwhile."""
     try:
         await session.send(key, action)
-    except (Refused, RpcError):
+    except Refused, RpcError:
         if (await session.status())["phase"] != COUNTED:
             raise

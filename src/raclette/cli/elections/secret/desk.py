@@ -14,7 +14,7 @@ import re
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from raclette.cli.connection import at_node
 from raclette.cli.keystores import signing_key
@@ -30,8 +30,6 @@ from raclette.wallet.secret_elections.link_files import Invitation, LinkFiles
 from raclette.wallet.secret_elections.links import VOTER
 from raclette.wallet.secret_elections.members import Member, member_of, plain
 from raclette.wallet.secret_elections.session import BlockWait, Session
-
-R = TypeVar("R")
 
 
 @dataclass
@@ -53,7 +51,7 @@ class OrganiserOptions:
             raise ConfigError(f"{saved.path(1)} does not exist; {advice}")
         return saved
 
-    def run(self, work: Callable[[Session, AccountKey], Awaitable[R]]) -> R:
+    def run[R](self, work: Callable[[Session, AccountKey], Awaitable[R]]) -> R:
         """Do `work` with the organiser's key, once the transactions of an interrupted run are in blocks."""
         wallet = Wallet(self.wallet)
         key = signing_key(wallet, self.sender, self.rpc)

@@ -6,15 +6,12 @@ If the pin names a chain, a light client verifies the node's answers. Otherwise 
 
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import TypeVar
 
 from raclette.cli.connection import at_node
 from raclette.cli.verified import warn
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.secret_elections.pinning import PinnedSession, pinned_session
-
-R = TypeVar("R")
 
 
 def warn_unless_proven(pin: str, source: str, remedy: str = "use a node that you trust (--rpc)") -> None:
@@ -27,7 +24,7 @@ def warn_unless_proven(pin: str, source: str, remedy: str = "use a node that you
         )
 
 
-def in_session(
+def in_session[R](
     node: str, name: str, pin: str, work: Callable[[PinnedSession], Awaitable[R]], wallet: Path | None = None
 ) -> R:
     """Run `work` on the election `name` at the URL `node`, checking the node's answers against `pin`."""

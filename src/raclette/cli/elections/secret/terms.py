@@ -69,7 +69,7 @@ def end_of(lasting: str, until: str | None) -> int:
         if ":" not in until:  # a date alone could mean its beginning or its end
             raise ValueError
         end = int(datetime.fromisoformat(until.strip().replace(" UTC", "Z")).timestamp())
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         accepted = '"2031-05-17 18:00" in local time, or "2031-05-17 18:00+02:00"'
         raise ConfigError(f"--until {until!r}: give a date and time, such as {accepted}") from None
     if end <= now:

@@ -112,7 +112,7 @@ class BorderSchedule(Schedule):
     cases: tuple[Case, ...]
     parts_field = "cases"  # shrinking a failed schedule removes items of this field
 
-    def simpler(self) -> Iterator["BorderSchedule"]:
+    def simpler(self) -> Iterator[BorderSchedule]:
         """Yield the only remaining case with one parameter removed."""
         if len(self.cases) != 1:
             return

@@ -9,13 +9,13 @@ the field that is set. A *way* is the name of a corruption.
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.chain.mempool import SHORT_ID_BYTES
 from raclette.node.wire import Frame, parse
 from raclette.primitives.randomness import Random
 
-Rows: TypeAlias = list[tuple[Any, ...]]
+type Rows = list[tuple[Any, ...]]
 
 # For each content, the parallel lists that form its rows.
 COLUMNS: Mapping[str, tuple[str, ...]] = {

@@ -72,7 +72,7 @@ class LateSchedule(Schedule):
     parts_field = "returns"
     places = NODES  # the number of nodes in the run's diagram
 
-    def simpler(self) -> Iterator["LateSchedule"]:
+    def simpler(self) -> Iterator[LateSchedule]:
         if len(self.meetings) > 1:
             yield from (replace(self, meetings=(meeting,)) for meeting in self.meetings)
         yield from (replace(self, meetings=meetings) for meetings in with_one_replaced(self.meetings, Meeting.simpler))

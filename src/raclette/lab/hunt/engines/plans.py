@@ -10,7 +10,7 @@ An *adapter* describes a protocol to the hunt, and a *place* is the index of a r
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeAlias
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from raclette.engine.message import Message
 from raclette.primitives.randomness import Random
@@ -36,7 +36,7 @@ class LiePlan(Protocol):
         """Return the replacements for `message` by receiver's place; missing receivers get `message`."""
 
 
-MakePlan: TypeAlias = Callable[["Replica", Random], LiePlan]
+MakePlan = Callable[["Replica", Random], LiePlan]
 
 
 class HiddenBase:
@@ -45,7 +45,7 @@ class HiddenBase:
     One chosen receiver gets both, possibly late, and can build on them. The others must fetch the base elsewhere.
     """
 
-    def __init__(self, replica: "Replica", random: Random) -> None:
+    def __init__(self, replica: Replica, random: Random) -> None:
         self._replica, self._random = replica, random
         self._hidden: list[Message] = []
         # The place that gets the hidden messages; -1 until it is drawn.
@@ -76,7 +76,7 @@ class HiddenBase:
 class SlowAnswers:
     """Plan that delays every message by one fixed time, between 10 ms and a second."""
 
-    def __init__(self, replica: "Replica", random: Random) -> None:
+    def __init__(self, replica: Replica, random: Random) -> None:
         self._delay_ms = random.choice((10, 50, 200, 1_000))
 
     def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:
@@ -86,7 +86,7 @@ class SlowAnswers:
 class WithholdFromHalf:
     """Plan that withholds each message from a random half of the receivers."""
 
-    def __init__(self, replica: "Replica", random: Random) -> None:
+    def __init__(self, replica: Replica, random: Random) -> None:
         self._random = random
 
     def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:

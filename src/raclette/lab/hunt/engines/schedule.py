@@ -89,7 +89,7 @@ class EngineSchedule(Schedule):
         """The pieces that shrinking may leave out: the steps, then the entries of `twins`, which are ints."""
         return (*self.steps, *self.twins)
 
-    def with_parts(self, kept: Sequence[Any]) -> "EngineSchedule":
+    def with_parts(self, kept: Sequence[Any]) -> EngineSchedule:
         """Return a copy with only these steps and twins.
 
         If a twin would move to another place, all twins are kept. `liars` does not change.
@@ -100,7 +100,7 @@ class EngineSchedule(Schedule):
         steps = tuple(part for part in kept if not isinstance(part, int))
         return replace(self, steps=steps, twins=twins)
 
-    def simpler(self) -> Iterator["EngineSchedule"]:
+    def simpler(self) -> Iterator[EngineSchedule]:
         """Yield copies that are simpler in one way each, for shrinking to test whether they still fail."""
         if self.observers:
             yield replace(self, observers=0)
@@ -133,7 +133,7 @@ class EngineSchedule(Schedule):
             for step in self.steps
         )
 
-    def _with_nodes(self, nodes: int) -> Iterator["EngineSchedule"]:
+    def _with_nodes(self, nodes: int) -> Iterator[EngineSchedule]:
         """Yield a copy with `nodes` replicas, one fewer, unless the last is a liar or a step names it individually."""
         removed = nodes  # the last replica's place
         if removed not in self.liars and not any(removed in _single_places(step) for step in self.steps):

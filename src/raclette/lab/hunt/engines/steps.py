@@ -19,7 +19,6 @@ from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TypeAlias, TypeVar
 
 from raclette.chain.header import ADDRESS_BYTES
 from raclette.engine.message import Message
@@ -139,7 +138,7 @@ class PhaseCut:
         return height is None or height > self.above
 
 
-Step: TypeAlias = (
+Step = (
     Submit
     | Cut
     | KindLoss
@@ -170,8 +169,6 @@ STEPS: Mapping[str, type[Step]] = {
     "babble": Unsolicited,
     "plan": Plan,
 }
-# The steps that are in force while they are in a list (`StepRunner._activate`).
-TimedStep = TypeVar("TimedStep", Cut, KindLoss, LinkFaults, Lie, Plan)
 KIND_OF: Mapping[type[Step], str] = {cls: name for name, cls in STEPS.items()}
 
 
@@ -277,7 +274,9 @@ class StepRunner:
                 self.world[place].skew += ms * MILLISECOND
                 self._later(lasting, lambda: self._unskew(place, ms))
 
-    def _activate(self, active: list[TimedStep], step: TimedStep, on_end: Callable[[], None] | None = None) -> None:
+    def _activate[TimedStep: (Cut, KindLoss, LinkFaults, Lie, Plan)](
+        self, active: list[TimedStep], step: TimedStep, on_end: Callable[[], None] | None = None
+    ) -> None:
         """Keep `step` in the list `active` for as long as it lasts, then call `on_end`."""
         active.append(step)
         self.world.drops = self._drops

@@ -11,11 +11,8 @@ A *phase* is a message kind of a round, and a *place* is a replica's index. `ste
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from raclette.engine.message import Message, block_of
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +118,7 @@ class Isolations:
             self._on_trigger(step)
             self._end(step)
 
-    def _add_temporarily(self, items: list[T], item: T, step: Isolation) -> None:
+    def _add_temporarily[T](self, items: list[T], item: T, step: Isolation) -> None:
         items.append(item)
         self._later(step.lasting, lambda: items.remove(item))
 

@@ -33,7 +33,7 @@ class Unsolicited:
     times: int = 1
 
 
-def unsolicited_messages(world: "EngineWorld", step: Unsolicited) -> Sequence[Message]:
+def unsolicited_messages(world: EngineWorld, step: Unsolicited) -> Sequence[Message]:
     """Return the step's message; empty if there is none to replay or alter."""
     # The random sequence depends on the step's time and place, and not on the other steps.
     random = Random(world.seed, _STREAM + 64 * step.at + step.place)

@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from enum import IntEnum
-from typing import Annotated, Any, TypeVar, get_args, get_origin
+from typing import Annotated, Any, get_args, get_origin
 
 from raclette.chain.header import Header
 from raclette.lab.hunt.forks.falsify import falsified
@@ -33,8 +33,6 @@ from raclette.primitives.randomness import Random
 from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Word
 from raclette.protocols.kit.field_encodings import field_types, hash_field_names
 from raclette.protocols.kit.words import encoded_field_names, quorums_in
-
-T = TypeVar("T")
 
 
 def draw_lies(liar: Liar, step: Propose, avoids: Callable[[bytes], bool]) -> Iterator[Say]:
@@ -264,6 +262,6 @@ def _report_rank(word: Word) -> tuple[int, ...]:
     return max((quorum.word.round for quorum in quorums_in(word)), default=0), *numbers
 
 
-def _choose_mostly_last(random: Random, items: Sequence[T]) -> T:
+def _choose_mostly_last[T](random: Random, items: Sequence[T]) -> T:
     """Prefer the latest item, which passes most checks. An older one tests whether the receiver checks its age."""
     return items[-1] if random.chance(2, 3) else random.choice(items)

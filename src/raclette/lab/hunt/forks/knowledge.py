@@ -9,7 +9,7 @@ A `BlockWord` is a proposal. A word's `claim` is (author, digest, signature); eq
 from collections.abc import Hashable
 from dataclasses import replace
 from itertools import count
-from typing import Any, TypeVar
+from typing import Any
 
 from raclette.chain.header import Header
 from raclette.primitives.signing import Claim
@@ -19,7 +19,6 @@ from raclette.protocols.kit.field_encodings import hash_field_names
 from raclette.protocols.kit.words import UNSIGNED, encoded_field_names, quorums_in
 from raclette.sim.harness.world import Replica
 
-T = TypeVar("T")
 # In a schedule, NO_BLOCK is the zero hash, and CHILD_OF before a block's name asks for a new block on it.
 GENESIS, NO_BLOCK, CHILD_OF = "genesis", "no block", "child of "
 
@@ -92,7 +91,7 @@ class Knowledge:
         name = f"quorum of {quorum.word.kind} {quorum.word.round - self.rounds_before}"
         self._add(self.quorums, name, quorum.votes[0].digest, quorum)
 
-    def _add(self, things: dict[str, T], name: str, identity: Hashable, thing: T) -> None:
+    def _add[T](self, things: dict[str, T], name: str, identity: Hashable, thing: T) -> None:
         """Store a thing under the first free form of `name`, unless its `identity` has a name already."""
         if identity in self._named:
             return

@@ -11,7 +11,7 @@ the protocol's rounds are `rounds_before` higher.
 from collections.abc import Mapping
 from enum import IntEnum
 from types import NoneType
-from typing import Annotated, Any, TypeVar, get_args, get_origin
+from typing import Annotated, Any, get_args, get_origin
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -24,8 +24,6 @@ from raclette.protocols.kit.field_encodings import field_types
 from raclette.protocols.kit.finalisation import extra_data
 from raclette.protocols.kit.words import encoded_field_names
 from raclette.sim.harness.world import Replica
-
-T = TypeVar("T")
 
 
 class CannotForge(Exception):
@@ -129,7 +127,7 @@ def present_type(optional: Any) -> Any:
     return next(member for member in get_args(optional) if member is not NoneType)
 
 
-def _look_up(by_name: Mapping[str, T], name: Any) -> T:
+def _look_up[T](by_name: Mapping[str, T], name: Any) -> T:
     if not isinstance(name, str) or name not in by_name:
         known_names = ", ".join(map(repr, by_name)) or "nothing of this type"
         raise CannotForge(f"the liar has not heard {name!r}; it knows {known_names}")

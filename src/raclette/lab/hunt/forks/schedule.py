@@ -14,7 +14,7 @@ from JSON. Rounds count from 1, also where the protocol takes them from the cloc
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.lab.hunt import codec
 from raclette.lab.hunt.engines.run_schedule import replica_id
@@ -157,7 +157,7 @@ class Silence:
         return f"{when}: the liar sends {format_replicas(self.places)} no copy of any {self.phase or 'message'}"
 
 
-Step: TypeAlias = Delay | Restart | Propose | Say | Silence
+Step = Delay | Restart | Propose | Say | Silence
 STEPS: Mapping[str, type[Step]] = {
     "delay": Delay,
     "restart": Restart,
@@ -210,7 +210,7 @@ class ForkSchedule(Schedule):
     def lies(self) -> Mapping[int, str]:
         return {} if self.liar == NO_LIAR else {self.liar: "liar"}
 
-    def simpler(self) -> Iterator["ForkSchedule"]:
+    def simpler(self) -> Iterator[ForkSchedule]:
         if self.lies:
             faults = tuple(step for step in self.steps if isinstance(step, Delay | Restart))
             yield replace(self, liar=NO_LIAR, steps=faults)

@@ -8,7 +8,7 @@ Either may *carry* words in its fields. A `BlockWord` is a proposal.
 from collections import Counter
 from collections.abc import Sequence
 from string import ascii_uppercase
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from raclette.chain.header import Header
 from raclette.lab.hunt.forks.knowledge import block_hash_of
@@ -21,7 +21,7 @@ from raclette.sim.log import short_hash
 
 _LINES_MAX = 100
 # What the story says of a carried word: its author, its round, and its kind and block.
-_WordKey: TypeAlias = tuple[bytes, int, str]
+type _WordKey = tuple[bytes, int, str]
 
 
 class _Event(NamedTuple):

@@ -68,7 +68,7 @@ class GossipSchedule(Schedule):
         """The Byzantine machines by index, each with the name of its behaviour."""
         return dict.fromkeys(range(self.nodes - self.silent, self.nodes), "withhold")
 
-    def simpler(self) -> Iterator["GossipSchedule"]:
+    def simpler(self) -> Iterator[GossipSchedule]:
         if self.items > 1:
             yield replace(self, items=self.items // 2)
         if self.silent:

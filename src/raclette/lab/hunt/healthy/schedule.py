@@ -109,7 +109,7 @@ class HealthySchedule(Schedule):
         """The number of nodes."""
         return len(self.sites)
 
-    def simpler(self) -> Iterator["HealthySchedule"]:
+    def simpler(self) -> Iterator[HealthySchedule]:
         """Yield a copy for each episode of several payments, in which that episode has half as many."""
         return self.with_one_simpler(lambda one: [replace(one, count=one.count // 2)] if one.count > 1 else [])
 

@@ -9,7 +9,7 @@ Source: Ethereum Yellow Paper, 4.2 and appendix B; EIP-2, EIP-155, EIP-2718, EIP
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.chain.presets import sample_key
 from raclette.primitives.hashing import keccak256
@@ -19,7 +19,7 @@ LEGACY, ACCESS_LIST, DYNAMIC_FEE, BLOB, SET_CODE = range(5)
 SIZE_MAX = 128 * 1024  # bytes of an encoded transaction
 NONCE_MAX = 2**64 - 2
 
-Plain: TypeAlias = int | bytes | Sequence[Any]
+type Plain = int | bytes | Sequence[Any]
 
 # Malformations of the encoding; a ledger must reject each.
 TWISTS = ("high-s", "leading-zero", "trailing", "no-signature", "parity")

@@ -13,7 +13,6 @@ A pool queues each sender's transactions by nonce, in a *lane*. A transaction is
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypeAlias
 
 from raclette.chain.header import Header
 from raclette.chain.ledger import Ledger, StateReader, Transaction
@@ -23,9 +22,9 @@ from raclette.lab.hunt.ledgers.pool import PoolModel, PoolRules, size_of
 from raclette.primitives.errors import Refused
 
 # The caller's assertion: (condition, name of the invariant, message if the condition is false).
-Require: TypeAlias = Callable[[bool, str, str], None]
+type Require = Callable[[bool, str, str], None]
 # Transactions, each in the model's form and as the ledger has decoded it.
-TransactionPairs: TypeAlias = Sequence[tuple[Sent, Transaction]]
+type TransactionPairs = Sequence[tuple[Sent, Transaction]]
 # The mempool's `FULL_RATIO`, in percent. It has room if it is less full than this, or less than this is pending.
 _ROOM_PERCENT = 90
 

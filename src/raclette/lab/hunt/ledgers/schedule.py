@@ -71,7 +71,7 @@ class LedgerCase:
         chosen = (kind for name, kind in variant_models(self.ledger).items() if name in self.setting.parameters)
         return next(chosen, MODELS[self.ledger])(self.setting)
 
-    def with_orders(self, kept: Sequence[Any]) -> "LedgerCase":
+    def with_orders(self, kept: Sequence[Any]) -> LedgerCase:
         """Return a copy with only these (block index, order) pairs."""
         pages = (
             replace(block, orders=tuple(order for block_index, order in kept if block_index == number))
@@ -84,7 +84,7 @@ class LedgerCase:
         """All orders, each with its block's index."""
         return [(number, order) for number, block in enumerate(self.pages) for order in block.orders]
 
-    def simpler(self) -> Iterator["LedgerCase"]:
+    def simpler(self) -> Iterator[LedgerCase]:
         """Yield copies with a smaller genesis, fewer blocks, or simpler orders."""
         setting = self.setting
         for block, pages in zip(self.pages, with_one_removed(self.pages), strict=True):
@@ -110,7 +110,7 @@ class LedgerCase:
             lines += [f"    {format_pairs(order) or 'the plainest order'}" for order in orders]
         return lines
 
-    def with_typed_orders(self, path: str) -> "LedgerCase":
+    def with_typed_orders(self, path: str) -> LedgerCase:
         """Return a copy whose orders, still JSON objects, are read as those of its ledger. Raises ConfigError."""
         if self.ledger not in MODELS:
             raise ConfigError(f"{path}.ledger: {self.ledger!r} is unknown; accepted are {', '.join(MODELS)}")
@@ -188,7 +188,7 @@ class LedgerSchedule(Schedule):
         orders = [(index, *part) for index, case in enumerate(self.stories) for part in case.orders]
         return [*orders, *self.probes, *self.trials]
 
-    def with_parts(self, kept: Sequence[Any]) -> "LedgerSchedule":
+    def with_parts(self, kept: Sequence[Any]) -> LedgerSchedule:
         """Return a copy with only these parts; a case that lost all its orders is removed."""
         probes = tuple(part for part in kept if isinstance(part, Probe))
         trials = tuple(part for part in kept if isinstance(part, Trial))
@@ -200,7 +200,7 @@ class LedgerSchedule(Schedule):
         kept_cases = (new for new, old in zip(stories, self.stories, strict=True) if new.orders or not old.orders)
         return replace(self, stories=tuple(kept_cases), probes=probes, trials=trials)
 
-    def simpler(self) -> Iterator["LedgerSchedule"]:
+    def simpler(self) -> Iterator[LedgerSchedule]:
         """Yield each case alone, then the simplifications of each case and trial."""
         if len(self.stories) > 1:
             yield from (replace(self, stories=(case,)) for case in self.stories)

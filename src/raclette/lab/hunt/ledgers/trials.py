@@ -52,7 +52,7 @@ class Trial:
     seed: int = 0
     steps: int = 0
 
-    def simpler(self) -> Iterator["Trial"]:
+    def simpler(self) -> Iterator[Trial]:
         """Yield copies with fewer steps, for shrinking a failure."""
         return (replace(self, steps=steps) for steps in (self.steps // 2, self.steps - 1) if steps > 0)
 

@@ -76,7 +76,7 @@ class NodeSchedule(Schedule):
         """Faults, engine errors, then liars (as their numbers)."""
         return () if self._has_operator_procedure else (*self.config.faults, *self.errors, *sorted(self.config.liars))
 
-    def with_parts(self, kept: Sequence[Any]) -> "NodeSchedule":
+    def with_parts(self, kept: Sequence[Any]) -> NodeSchedule:
         """Return a copy with only these `parts`, which are told apart by type, and without what needs the others."""
         if self._has_operator_procedure:
             return self
@@ -94,7 +94,7 @@ class NodeSchedule(Schedule):
             config = replace(config, faults=faults, changes=tuple(without_needless_renewals(config)))
         return NodeSchedule(config, kept_errors)
 
-    def simpler(self) -> Iterator["NodeSchedule"]:
+    def simpler(self) -> Iterator[NodeSchedule]:
         if self._has_operator_procedure:
             return iter(())
         valid = (schedule for schedule in self._simpler_candidates() if is_valid(schedule.config))
@@ -104,7 +104,7 @@ class NodeSchedule(Schedule):
             return (schedule for schedule in valid if survives_losses(schedule.config))
         return valid
 
-    def _simpler_candidates(self) -> Iterator["NodeSchedule"]:
+    def _simpler_candidates(self) -> Iterator[NodeSchedule]:
         """Yield schedules that are simpler in one way each; some may be invalid."""
         config, load = self.config, self.config.workload
         yield from self._simpler_plans()
@@ -149,7 +149,7 @@ class NodeSchedule(Schedule):
             self._with_config(faults=faults) for faults in with_one_replaced(config.faults, _with_half_duration)
         )
 
-    def _simpler_plans(self) -> Iterator["NodeSchedule"]:
+    def _simpler_plans(self) -> Iterator[NodeSchedule]:
         """Yield copies in which the liars with one plan lack a move, and then a key of a move."""
         liars = self.config.liars
         for spec in dict.fromkeys(liars.values()):
@@ -157,10 +157,10 @@ class NodeSchedule(Schedule):
             for simpler in (*with_one_removed(plan), *with_one_replaced(plan, _with_one_default)):
                 yield self._with_config(liars={n: spec_of(simpler) if own == spec else own for n, own in liars.items()})
 
-    def _with_config(self, **overrides: Any) -> "NodeSchedule":
+    def _with_config(self, **overrides: Any) -> NodeSchedule:
         return NodeSchedule(replace(self.config, **overrides), self.errors)
 
-    def _fewer_nodes(self) -> Iterator["NodeSchedule"]:
+    def _fewer_nodes(self) -> Iterator[NodeSchedule]:
         """Yield a copy with one observer made a voter, and one without the last node if nothing refers to it."""
         config = self.config
         if config.changes or config.core:  # both name nodes by number

@@ -19,7 +19,7 @@ from collections import Counter, defaultdict
 from collections.abc import Hashable
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -40,7 +40,7 @@ from raclette.primitives.signing import Claim
 from raclette.protocols.kit import BlockWord, Note, Quorum, Replica, Word
 
 # Candidate values for a scalar field, by the origin's label. For a header, the candidates are hashes of its parent.
-Origins: TypeAlias = dict[str, list[Any]]
+type Origins = dict[str, list[Any]]
 # The hashes of this many of the latest proposed blocks are candidates.
 _RECENT_BLOCKS = 4
 

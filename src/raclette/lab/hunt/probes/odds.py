@@ -26,14 +26,14 @@ Terms for messages:
 """
 
 from collections.abc import Mapping
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 # The links on which the messages of a phase are delayed: those to all replicas, to all but one, to a random subset,
 # from one sender, or links that are drawn one by one.
-Cut: TypeAlias = Literal["to_all", "to_most", "to_some", "from_one", "links"]
+Cut = Literal["to_all", "to_most", "to_some", "from_one", "links"]
 # What a probe does to its victim. "deliver" hands it honest messages that are in flight. "certificate" forges a
 # certificate, and sends its words one by one.
-Action: TypeAlias = Literal["deliver", "timer", "restart", "lie", "certificate"]
+Action = Literal["deliver", "timer", "restart", "lie", "certificate"]
 
 
 class Odds(NamedTuple):

@@ -3,12 +3,9 @@
 from bisect import bisect
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import accumulate
-from typing import TypeVar
 
 from raclette.lab.hunt.probes.odds import ODDS
 from raclette.primitives.randomness import Random
-
-T = TypeVar("T")
 
 
 class Sampler(Random):
@@ -18,21 +15,21 @@ class Sampler(Random):
         """Return True with a probability of `percentage` percent."""
         return self.below(100) < percentage
 
-    def weighted(self, items: Sequence[T], weights: Iterable[int]) -> T:
+    def weighted[T](self, items: Sequence[T], weights: Iterable[int]) -> T:
         """Return an item, with a probability in proportion to its weight."""
         cumulative_weights = list(accumulate(weights))
         return items[bisect(cumulative_weights, self.below(cumulative_weights[-1]))]
 
-    def pick(self, weights: Mapping[T, int]) -> T:
+    def pick[T](self, weights: Mapping[T, int]) -> T:
         """Return a key, with a probability in proportion to its value."""
         return self.weighted(list(weights), weights.values())
 
-    def recent(self, items: Sequence[T]) -> T:
+    def recent[T](self, items: Sequence[T]) -> T:
         """Return an item, mostly one of the last few."""
         window = self.choice(ODDS.recent_windows) or len(items)
         return self.choice(items[-window:])
 
-    def shuffled(self, items: Iterable[T]) -> list[T]:
+    def shuffled[T](self, items: Iterable[T]) -> list[T]:
         """Return a new list of the items in random order."""
         order = list(items)
         self.shuffle(order)

@@ -72,7 +72,7 @@ class ProbeSchedule(Schedule):
     def lies(self) -> Mapping[int, str]:
         return dict.fromkeys(self.liars, "liar")
 
-    def simpler(self) -> Iterator["ProbeSchedule"]:
+    def simpler(self) -> Iterator[ProbeSchedule]:
         """Yield the schedule without each liar in turn, for shrinking."""
         return (replace(self, liars=fewer) for fewer in with_one_removed(self.liars))
 

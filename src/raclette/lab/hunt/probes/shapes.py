@@ -7,7 +7,7 @@ first, and derives the scalars from them.
 
 from collections.abc import Callable, Iterator
 from functools import cache
-from typing import Annotated, Any, NamedTuple, TypeAlias, TypeVar, get_args, get_origin
+from typing import Annotated, Any, NamedTuple, get_args, get_origin
 
 from raclette.chain.header import Header
 from raclette.lab.hunt.forks.liar import present_type
@@ -16,15 +16,13 @@ from raclette.protocols.kit import Hash, Note, Quorum, Word
 from raclette.protocols.kit.field_encodings import field_types
 from raclette.protocols.kit.words import encoded_field_names
 
-A = TypeVar("A")
-R = TypeVar("R")
-Fields: TypeAlias = dict[str, Any]
+type Fields = dict[str, Any]
 # A message's class.
-Kind: TypeAlias = type
+Kind = type
 NO_BLOCK = bytes(32)
 
 
-def _cached(function: Callable[[A], R]) -> Callable[[A], R]:
+def _cached[A, R](function: Callable[[A], R]) -> Callable[[A], R]:
     """Cache a function and keep its signature; mypy does not take a message's class for hashable."""
     return cache(function)
 

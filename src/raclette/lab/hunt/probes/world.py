@@ -5,7 +5,7 @@ committee, its *liars* (Byzantine replicas) and the events of a run. A *place* i
 """
 
 from collections.abc import Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.chain.block import Block
 from raclette.engine.effects import Fetch
@@ -20,7 +20,7 @@ from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.world import Checker, EngineWorld, Replica
 
 # A message, a fetched block, a timer's name, a transaction, or None for a restart.
-Input: TypeAlias = Message | Block | str | bytes | None
+Input = Message | Block | str | bytes | None
 
 
 class Move(NamedTuple):

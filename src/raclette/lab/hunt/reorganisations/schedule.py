@@ -53,7 +53,7 @@ class UndoSchedule(Schedule):
     parts_field = "steps"  # the field from which shrinking removes items
     uses_protocol = False  # the run is the same for every protocol
 
-    def simpler(self) -> Iterator["UndoSchedule"]:
+    def simpler(self) -> Iterator[UndoSchedule]:
         """Yield copies with the default ledger, default limits, or fewer transactions."""
         if self.ledger != DEFAULT_LEDGER:
             yield replace(self, ledger=DEFAULT_LEDGER)

@@ -47,7 +47,7 @@ def verdict(check: Callable[[], Iterable[Claim] | None]) -> str:
         return ACCEPTED if all(map(SIGNATURES.holds, check() or ())) else REFUSED
     except NotYet:
         return POSTPONED
-    except (PeerFault, Refused):
+    except PeerFault, Refused:
         return REFUSED
 
 
@@ -59,7 +59,7 @@ def receivers(effects: Iterable[Effect], message: object) -> set[bytes]:
 class _ObservedProtocol:
     """A protocol whose instances show their setup, events and effects to the bench."""
 
-    def __init__(self, protocol: Protocol, bench: "Bench") -> None:
+    def __init__(self, protocol: Protocol, bench: Bench) -> None:
         self._protocol, self._bench = protocol, bench
 
     def __getattr__(self, name: str) -> Any:

@@ -44,7 +44,7 @@ class RuleSchedule(Schedule):
     trials: tuple[Trial, ...] = ()
     parts_field = "trials"
 
-    def simpler(self) -> Iterator["RuleSchedule"]:
+    def simpler(self) -> Iterator[RuleSchedule]:
         return self.with_one_simpler(lambda trial: [replace(trial, steps=trial.steps - 1)] if trial.steps > 1 else [])
 
     def describe(self) -> list[str]:

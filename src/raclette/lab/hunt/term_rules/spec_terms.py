@@ -55,7 +55,7 @@ class SpecTerm:
         settings = {"alternate": True, **parameters} if max(seats.values()) > 1 else parameters
         return TermRecord(self.number + 1, self.id, tuple(seats), tuple(seats.values()), encode_parameters(settings))
 
-    def term_after(self, border: Border) -> "SpecTerm":
+    def term_after(self, border: Border) -> SpecTerm:
         """Return the term after the border. Its domain is 64 bits of a hash, with the top bit set (TERM-5)."""
         digest = digest_of("raclette/terms/domain", border.record.hash, border.header.hash)
         return SpecTerm(border.record, border.header, int.from_bytes(digest[:8], "big") | 1 << 63, self.model)

@@ -7,7 +7,7 @@ Times are virtual milliseconds. `seats` give each node's voting weight, 0 for a 
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.lab.hunt import codec
 from raclette.lab.hunt.engines.schedule import EngineSchedule
@@ -96,7 +96,7 @@ class Marking:
     marking: str
 
 
-TermStep: TypeAlias = Change | BorderFault | BorderLoss | Forgery | Marking
+TermStep = Change | BorderFault | BorderLoss | Forgery | Marking
 # The names of the steps in replay files.
 TERM_STEPS: Mapping[str, type[TermStep]] = {
     "change": Change,
@@ -126,13 +126,13 @@ class TermSchedule(EngineSchedule):
     def parts(self) -> Sequence[Any]:
         return (*self.changes, *super().parts)
 
-    def with_parts(self, kept: Sequence[Any]) -> "TermSchedule":
+    def with_parts(self, kept: Sequence[Any]) -> TermSchedule:
         rest: Any = super().with_parts([part for part in kept if not isinstance(part, TermStep)])
         return replace(
             self, steps=rest.steps, twins=rest.twins, changes=tuple(p for p in kept if isinstance(p, TermStep))
         )
 
-    def simpler(self) -> Iterator["TermSchedule"]:
+    def simpler(self) -> Iterator[TermSchedule]:
         # Keep the number of nodes, since each tuple of seats has one entry per node.
         return (one for one in super().simpler() if isinstance(one, TermSchedule) and one.nodes == self.nodes)
 

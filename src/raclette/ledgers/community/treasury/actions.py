@@ -7,7 +7,7 @@ can refuse during a waiting time, and the new key then claims it. TRE-n are rule
 
 import re
 from dataclasses import dataclass
-from typing import TypeAlias, assert_never, cast
+from typing import assert_never, cast
 
 from raclette.chain.transaction import EthereumTransaction
 from raclette.primitives.errors import Refused
@@ -76,7 +76,7 @@ class Claim:
     public_key: bytes
 
 
-Action: TypeAlias = Issue | Invite | Join | Recover | Refuse | Cancel | Claim
+Action = Issue | Invite | Join | Recover | Refuse | Cancel | Claim
 
 # Patterns of the arguments, each with its leading space. Numbers have no leading zeros; an amount has up to 58 digits,
 # like the maximum supply of 2**192 wei.

@@ -5,14 +5,14 @@ verifies an answer must read the same state entries as the node, whatever their 
 """
 
 from collections.abc import Callable
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.chain.ledger import StateReader
 from raclette.ledgers.community.treasury import records
 from raclette.primitives.keys import ADDRESS_BYTES, checksum_address
 
 # Returns the answer of the query `ballot` for an address, in one election.
-BallotOf: TypeAlias = Callable[[bytes], dict[str, Any] | None]
+type BallotOf = Callable[[bytes], dict[str, Any] | None]
 VOID = "void"
 _WITHOUT_VOTE = ("enrolled", VOID)
 

@@ -97,7 +97,7 @@ async def _parse_value(kind: str, raw: Any, resolve_address: Find) -> Value:
 async def _parse_array_or_tuple(kind: str, raw: Any, resolve_address: Find) -> Value:
     try:
         items = json.loads(raw) if isinstance(raw, str) else raw  # orjson would round integers beyond 64 bits
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         items = None
     if not isinstance(items, list):
         raise ConfigError(f"{raw!r:.80} is not a valid {kind}; write a list in JSON, like '[1, 2]'")

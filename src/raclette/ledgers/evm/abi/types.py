@@ -20,11 +20,11 @@ import re
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
-from typing import Any, TypeAlias
+from typing import Any
 
 from raclette.primitives.errors import DecodeError, Misuse
 
-Value: TypeAlias = Any
+type Value = Any
 """int, bool, bytes, str, or a list or tuple of such."""
 
 WORD_BYTES = 32

@@ -28,7 +28,7 @@ _IDLE_MAX = 4  # capacity of the pool
 _SECRET = hash("the index of accounts and slots") & (1 << 64) - 1
 
 # The pool: memory that no machine is using.
-idle: list["MachineMemory"] = []
+idle: list[MachineMemory] = []
 
 
 class MachineMemory:
@@ -57,7 +57,7 @@ class MachineMemory:
         self._initial_record = b""
 
     @classmethod
-    def take(cls) -> "MachineMemory":
+    def take(cls) -> MachineMemory:
         """Return clean memory, from the pool if possible."""
         try:
             memory = idle.pop()

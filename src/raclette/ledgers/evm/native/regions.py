@@ -12,8 +12,8 @@ import sys
 from raclette.primitives.kernel import Field, Record
 
 # This flag maps memory without reserving swap space. Without it, Linux refuses to fork a process whose regions exceed
-# the computer's memory. `mmap` has the constant only from Python 3.13 on; 0x4000 is its value on Linux.
-_NO_RESERVE = getattr(mmap, "MAP_NORESERVE", 0x4000 if sys.platform == "linux" else 0)
+# the computer's memory.
+_NO_RESERVE = getattr(mmap, "MAP_NORESERVE", 0)
 # Pages are allocated on first access, so an unused large region costs nothing.
 _FLAGS = getattr(mmap, "MAP_PRIVATE", 0) | getattr(mmap, "MAP_ANONYMOUS", 0) | _NO_RESERVE
 

@@ -11,7 +11,7 @@ call's writes to the *world*, the journalled accounts and storage that all frame
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from raclette.ledgers.evm.contract import Environment
 from raclette.ledgers.evm.forks import Fork
@@ -68,9 +68,9 @@ class CallResult(NamedTuple):
     output: bytes
 
 
-Outcome: TypeAlias = Call | CallResult | None
+type Outcome = Call | CallResult | None
 # The list is the frame's own `stack`: 256-bit words, with the top last.
-Operation: TypeAlias = "Callable[[Frame, list[int]], Outcome]"
+type Operation = Callable[[Frame, list[int]], Outcome]
 
 
 class Step(NamedTuple):

@@ -39,4 +39,4 @@ def traced_steps(
         # The wrapper checks gas and stack itself, so that the watcher also sees an opcode that fails these checks.
         return Step(operation, gas=0, least=0, most=STACK_MAX)
 
-    return tuple(map(wrap, steps, opcodes))
+    return tuple(map(wrap, steps, opcodes, strict=False))

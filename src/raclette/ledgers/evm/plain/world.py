@@ -12,7 +12,7 @@ Spurious Dragon (EIP-161), a transaction deletes the empty accounts that it *tou
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from raclette.ledgers.evm.contract import (
     EMPTY_CODE_HASH,
@@ -27,16 +27,13 @@ from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.plain.code import NO_CODE, Code, stored_code
 from raclette.primitives.hashing import keccak256
 
-Key = TypeVar("Key")
-Value = TypeVar("Value")
-
 EMPTY = AccountRecord(nonce=0, balance=0, code_hash=EMPTY_CODE_HASH)
 # Address of the one account whose `touch` a revert does not undo. Ethereum keeps this exception because mainnet once
 # deleted that precompile's empty account after a call to it ran out of gas (EIP-161, addendum).
 _RIPEMD160 = (3).to_bytes(20)
 
 
-class Table(dict[Key, Value]):
+class Table[Key, Value](dict[Key, Value]):
     """A read-through cache: `table[key]` loads a missing key, and `loaded` keeps that value despite later writes."""
 
     def __init__(self, load: Callable[[Key], Value]) -> None:
@@ -101,7 +98,7 @@ class World:
         self.destroyed: Table[bytes, bool] = Table(_false)  # by SELFDESTRUCT; they exist until `finish`
         self.transient: Table[tuple[bytes, int], int] = Table(_zero)  # transient storage by (address, slot), EIP-1153
 
-    def put(self, table: Table[Key, Value], key: Key, value: Value) -> None:
+    def put[Key, Value](self, table: Table[Key, Value], key: Key, value: Value) -> None:
         """Set an entry and journal its old value."""
         self._journal.append((table, key, table[key]))
         table[key] = value

@@ -8,13 +8,10 @@ in bytes of the padded encoding.
 """
 
 from collections.abc import Callable
-from typing import TypeVar
 
 from py_arkworks_bls12381 import GT, G1Point, G2Point, Scalar
 
 from raclette.ledgers.evm.precompiles.contract import Precompile, fixed_gas
-
-Point = TypeVar("Point", G1Point, G2Point)
 
 _PADDING = bytes(16)
 _FIELD_BYTES = 64
@@ -68,7 +65,7 @@ def _unpad_exact(data: bytes, size: int) -> bytes:
     return _unpad(data)
 
 
-def _add(group: type[Point], size: int) -> Callable[[bytes], bytes]:
+def _add[Point: (G1Point, G2Point)](group: type[Point], size: int) -> Callable[[bytes], bytes]:
     """Build the addition precompile. EIP-2537 omits its subgroup check, hence the `unchecked` decoder."""
 
     def run(data: bytes) -> bytes:
@@ -81,7 +78,7 @@ def _add(group: type[Point], size: int) -> Callable[[bytes], bytes]:
     return run
 
 
-def _msm(group: type[Point], size: int) -> Callable[[bytes], bytes]:
+def _msm[Point: (G1Point, G2Point)](group: type[Point], size: int) -> Callable[[bytes], bytes]:
     """Build the precompile for multi-scalar multiplication: the sum of point * scalar over the input's pairs."""
 
     def run(data: bytes) -> bytes:

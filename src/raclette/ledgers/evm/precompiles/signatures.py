@@ -41,6 +41,6 @@ def verify_p256(data: bytes) -> bytes:
     try:
         key = ec.EllipticCurvePublicNumbers(x, y, ec.SECP256R1()).public_key()
         key.verify(utils.encode_dss_signature(r, s), data[:32], ec.ECDSA(utils.Prehashed(SHA256())))
-    except (ValueError, InvalidSignature):
+    except ValueError, InvalidSignature:
         return b""
     return _TRUE

@@ -82,7 +82,7 @@ class Question(NamedTuple):
         return {"answers": list(self.answers), **blank, "min": self.least, "max": self.most, "question": self.text}
 
     @classmethod
-    def of(cls, found: dict[str, Any]) -> "Question":
+    def of(cls, found: dict[str, Any]) -> Question:
         """Reverse `as_json`."""
         return cls(found["question"], tuple(found["answers"]), found["min"], found["max"], found.get("blank", False))
 

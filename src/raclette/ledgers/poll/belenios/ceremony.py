@@ -97,7 +97,7 @@ class Ceremony(NamedTuple):
         """Return the messages of a complete round as JSON data."""
         return [orjson.loads(text) for text in self.messages[round_ - 1]]
 
-    def with_message(self, round_: int, trustee: int, text: str) -> "Ceremony":
+    def with_message(self, round_: int, trustee: int, text: str) -> Ceremony:
         """Return the ceremony with one more message."""
         messages = [list(texts) for texts in self.messages]
         messages[round_ - 1][trustee - 1] = text
@@ -114,7 +114,7 @@ def reading(what: str) -> Iterator[None]:
     """Turn the errors of JSON data with an unexpected form into Refused."""
     try:
         yield
-    except (LookupError, TypeError, ValueError, OverflowError, AttributeError, InvalidTag):
+    except LookupError, TypeError, ValueError, OverflowError, AttributeError, InvalidTag:
         raise invalid(f"{what} is malformed") from None
 
 

@@ -9,7 +9,7 @@ from base64 import b64encode
 from collections.abc import Callable, Iterable
 from functools import lru_cache, reduce
 from hashlib import sha256
-from typing import Any, TypeAlias
+from typing import Any
 
 from nacl import bindings as sodium
 
@@ -24,7 +24,7 @@ BASE58 = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
 SECRET_LETTERS = 22
 
 # A function that returns the given number of unpredictable bytes, like `os.urandom`.
-Entropy: TypeAlias = Callable[[int], bytes]
+type Entropy = Callable[[int], bytes]
 
 
 def invalid(detail: str) -> Refused:

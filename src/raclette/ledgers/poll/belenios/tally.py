@@ -15,7 +15,7 @@ convert a point to and from hex. `cut` splits bytes into equal pieces, so [::2] 
 from collections.abc import Callable, Mapping, Sequence
 from itertools import accumulate
 from math import isqrt, prod
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from raclette.ledgers.poll.belenios.ballots import Parameters, Question
 from raclette.ledgers.poll.belenios.group import (
@@ -36,8 +36,6 @@ from raclette.ledgers.poll.belenios.group import (
 )
 from raclette.ledgers.poll.belenios.proofs import PROOF_BYTES, check_one_of, proof_of, proofs_json, prove_one_of
 
-Item = TypeVar("Item")
-
 
 def empty_sum(questions: Sequence[Question]) -> bytes:
     """Return the sum of no ballots: two identity points for each of a question's `size` ciphertexts."""
@@ -51,10 +49,10 @@ def weighted(ciphertexts: bytes, weight: int) -> bytes:
 
 def combine(first: bytes, second: bytes, operation: Callable[[bytes, bytes], bytes] = add) -> bytes:
     """Add, or subtract, ciphertexts one by one."""
-    return b"".join(map(operation, cut(first, POINT_BYTES), cut(second, POINT_BYTES)))
+    return b"".join(map(operation, cut(first, POINT_BYTES), cut(second, POINT_BYTES), strict=False))
 
 
-def by_question(questions: Sequence[Question], items: Sequence[Item]) -> list[list[Item]]:
+def by_question[Item](questions: Sequence[Question], items: Sequence[Item]) -> list[list[Item]]:
     """Split a flat list, which has an item for each ciphertext, into one list for each question."""
     ends = accumulate(question.size for question in questions)
     return [list(items[end - question.size : end]) for question, end in zip(questions, ends, strict=True)]
@@ -79,7 +77,7 @@ class Decryption(NamedTuple):
         }
 
     @classmethod
-    def of(cls, data: Mapping[str, Any]) -> "Decryption":
+    def of(cls, data: Mapping[str, Any]) -> Decryption:
         """Read a `partial_decryption` with the additional field `bindings`."""
         factors = b"".join(point_of(text) for row in data["decryption_factors"] for text in row)
         proofs, bindings = (b"".join(proof_of(*row) for row in data[key]) for key in ("decryption_proofs", "bindings"))
@@ -122,7 +120,7 @@ def check_decryption(election: Parameters, ciphertexts: bytes, key: bytes, decry
     sizes, expected = tuple(map(len, decryption)), tuple(unit * len(alphas) for unit in units)
     if sizes != expected:
         raise invalid(f"factors, proofs and bindings have {sizes} bytes; accepted: {expected}")
-    factors, proofs, bindings = map(cut, decryption, units)
+    factors, proofs, bindings = map(cut, decryption, units, strict=True)
     for number, (alpha, factor, proof, binding) in enumerate(zip(alphas, factors, proofs, bindings, strict=True), 1):
         # `check_point` refuses the identity. But voters can choose their r so that they add up to 0, and then alpha and
         # the true factor are the identity.

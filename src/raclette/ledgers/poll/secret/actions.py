@@ -15,7 +15,7 @@ A new action goes at the end of `SecretAction` and of `_READERS`, and needs a ca
 """
 
 from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple, TypeAlias, assert_never, get_args
+from typing import Any, NamedTuple, assert_never, get_args
 
 from raclette.chain.state_records import decodes_record
 from raclette.ledgers.poll.belenios.ballots import CIPHERTEXT_BYTES, VERSION, Answer, Ballot, Question
@@ -151,17 +151,15 @@ class Cancel(NamedTuple):
 
 
 # The actions that need the genesis parameter `corrections`.
-Correction: TypeAlias = Remove | Extend | Cancel
-SecretAction: TypeAlias = (
-    Announce | Invite | Replace | Restart | Close | Contribute | Cast | Decrypt | Publish | Correction
-)
+Correction = Remove | Extend | Cancel
+SecretAction = Announce | Invite | Replace | Restart | Close | Contribute | Cast | Decrypt | Publish | Correction
 KINDS: tuple[type[SecretAction], ...] = get_args(SecretAction)
 # The number that identifies `Announce` in transaction data. The others follow in the order of `SecretAction`, so that
 # order is part of the wire format.
 FIRST_KIND = 16
 
 # Converts a decoded RLP item to a value, or raises DecodeError.
-Reader: TypeAlias = Callable[[Item], Any]
+type Reader = Callable[[Item], Any]
 
 
 def encodable(value: Any) -> Encodable:

@@ -24,7 +24,7 @@ def action_key(raw: bytes, name: bytes, chain_id: int) -> ActionKey | None:
         return None
     try:
         _, sender, detail = decode_authored(raw, chain_id)
-    except (DecodeError, Refused):  # a type of transaction that only ledgers with contracts have
+    except DecodeError, Refused:  # a type of transaction that only ledgers with contracts have
         return None
     return (sender, keccak256(detail.data)) if detail.to == POLL_ADDRESS else None
 

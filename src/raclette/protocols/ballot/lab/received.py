@@ -1,7 +1,6 @@
 """Record of the votes that each honest `ballot` replica has received or cast, for the checks that depend on them."""
 
 from collections.abc import Mapping, Sequence, Set
-from typing import TypeAlias
 
 from raclette.engine.effects import Effect, Publish
 from raclette.engine.events import Event, Gathered, Received
@@ -9,7 +8,7 @@ from raclette.protocols.ballot.messages import Ballots, Vote
 from raclette.sim.harness.world import Checker, Replica
 
 # The voters of each hash in one round.
-RoundVotes: TypeAlias = Mapping[bytes, Set[bytes]]
+type RoundVotes = Mapping[bytes, Set[bytes]]
 # Checks may rely on the votes of this many heights below the head. Votes are evicted at twice this depth.
 RECORDED_HEIGHTS = 128
 

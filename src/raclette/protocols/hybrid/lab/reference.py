@@ -83,9 +83,7 @@ class Branch:
     - `complaints`: the node ids of the members that have complained about the newest day.
     """
 
-    def __init__(
-        self, parameters: Mapping[str, Any], header: Header, body: Body | None, parent: "Branch | None"
-    ) -> None:
+    def __init__(self, parameters: Mapping[str, Any], header: Header, body: Body | None, parent: Branch | None) -> None:
         """Extend `parent` by a block, or begin with the snail chain's genesis. `parameters` includes defaults."""
         self.header, self.body, self.parent = header, body, parent
         self.number, self.hash = header.number, header.hash
@@ -172,26 +170,26 @@ class Branch:
 
     # --- queries ------------------------------------------------------------------------------------------------------
 
-    def downwards(self) -> Iterator["Branch"]:
+    def downwards(self) -> Iterator[Branch]:
         """Yield this block and its ancestors, newest first."""
         branch: Branch | None = self
         while branch is not None:
             yield branch
             branch = branch.parent
 
-    def at(self, number: int) -> "Branch":
+    def at(self, number: int) -> Branch:
         """Return the ancestor at this height: genesis for a negative one, this block for one above its own."""
         branch = self
         while branch.number > number and branch.parent is not None:
             branch = branch.parent
         return branch
 
-    def find(self, block_hash: bytes) -> "Branch | None":
+    def find(self, block_hash: bytes) -> Branch | None:
         """Return this block or the ancestor with this hash."""
         return next((branch for branch in self.downwards() if branch.hash == block_hash), None)
 
     @property
-    def stable(self) -> "Branch":
+    def stable(self) -> Branch:
         """The newest stable block of this branch, on which all honest nodes are assumed to agree."""
         return self.at(self.number - self._parameters["stable_depth"] + 1)
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from raclette.chain.header import Header
 from raclette.primitives.signing import Claim
-from raclette.protocols.kit.history import FinalBlock, WordT
+from raclette.protocols.kit.history import FinalBlock
 from raclette.protocols.kit.lab.history import RecordedHistory
 from raclette.protocols.kit.words import Note, Quorum, Word, inner_values
 
@@ -23,7 +23,7 @@ class ReceivedWords:
         # Round -> signature -> word. `copy` shares the inner dictionaries, so they must be replaced, never mutated.
         self._by_round: dict[int, dict[Claim, Word]] = {}
 
-    def copy(self) -> "ReceivedWords":
+    def copy(self) -> ReceivedWords:
         """Return a record that continues independently."""
         other = ReceivedWords()
         other._by_round = self._by_round.copy()
@@ -68,7 +68,7 @@ class RecordedFinalBlock(FinalBlock):
         self.replica = replica
         self._words, self._history = words, history
 
-    def received(
+    def received[WordT: Word](
         self, *kinds: type[WordT], where: Callable[[WordT], bool] | None = None, **fields: object
     ) -> list[WordT]:
         """Return the replica's words of these classes (default: all) that have these `fields` and satisfy `where`."""

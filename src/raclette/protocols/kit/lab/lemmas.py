@@ -107,7 +107,7 @@ def _imported_by(module: ModuleType) -> tuple[ModuleType, ...]:
         return ()
     try:
         statements = ast.parse(inspect.getsource(module)).body
-    except (OSError, SyntaxError, TypeError):  # no readable source
+    except OSError, SyntaxError, TypeError:  # no readable source
         return ()
     values: list[object] = []
     for statement in statements:
@@ -152,7 +152,7 @@ class Lemmas(Checker):
         self._received: defaultdict[bytes, ReceivedWords] = defaultdict(ReceivedWords)
         self._has_finality_lemmas = any(lemma.is_of_finality for lemma in lemmas)
 
-    def copy(self) -> "Lemmas":
+    def copy(self) -> Lemmas:
         """Return a checker that continues independently."""
         other = Lemmas(self._lemmas)
         other._history = None if self._history is None else self._history.copy()

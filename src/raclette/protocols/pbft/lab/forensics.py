@@ -53,7 +53,7 @@ class PbftForensics:
         self._seen_certificates: set[Certificate | tuple[bytes, bytes]] = set()
 
     @classmethod
-    def of(cls, genesis: Genesis) -> "PbftForensics":
+    def of(cls, genesis: Genesis) -> PbftForensics:
         """Create the forensics for the committee in genesis. Raises ConfigError."""
         parameters = parse_parameters(Parameters, genesis.protocol_parameters)
         return cls(Committee(parameters.node_ids, genesis.chain_id, parameters.weights), parameters.window)

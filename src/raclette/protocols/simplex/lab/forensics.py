@@ -42,7 +42,7 @@ class SimplexForensics:
         self._seen_certificates: set[Certificate] = set()  # certificates whose votes are already recorded
 
     @classmethod
-    def of(cls, genesis: Genesis) -> "SimplexForensics":
+    def of(cls, genesis: Genesis) -> SimplexForensics:
         """Create the forensics for the committee in genesis. Raises ConfigError."""
         parameters = parse_parameters(Parameters, genesis.protocol_parameters)
         return cls(Committee(parameters.node_ids, genesis.chain_id, parameters.weights))

@@ -51,13 +51,13 @@ class Choices(NamedTuple):
     accept_lines: str = ""  # lines and kinds of doubt, as in "4,9-12,same-name"
     skip_lines: str = ""  # likewise; a line overrides a kind, and otherwise skipping overrides accepting
 
-    def with_answer(self, **answer: str) -> "Choices":
+    def with_answer(self, **answer: str) -> Choices:
         """Return a copy with these options set. `accept_lines` and `skip_lines` are extended instead of replaced."""
         for option in answer.keys() & {"accept_lines", "skip_lines"}:
             answer[option] = f"{getattr(self, option)},{answer[option]}".lstrip(",")
         return self._replace(**answer)
 
-    def options_beyond(self, earlier: "Choices") -> list[str]:
+    def options_beyond(self, earlier: Choices) -> list[str]:
         """Return the command-line arguments for the options that differ from `earlier`."""
         changed = ((name, value) for name, value in self._asdict().items() if value != getattr(earlier, name))
         return [word for name, value in changed for word in ("--" + name.replace("_", "-"), value)]

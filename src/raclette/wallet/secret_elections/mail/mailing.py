@@ -9,7 +9,6 @@ each message's state on disk, so that the next *run* of the command continues th
 - REFUSED: it certainly was not sent, so it can be tried again.
 """
 
-import re
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
@@ -31,8 +30,7 @@ _DEFERRED_MAX = 3
 
 def local_end(seconds: int) -> str:
     """Format the election's end, a Unix time, in the local zone and without words: "2030-05-01 18:00 (UTC+02:00)"."""
-    text = format_time(seconds, "%Y-%m-%d %H:%M (UTC%z)", zone=None)
-    return re.sub(r"(UTC[+-]\d\d)", r"\1:", text)  # Python 3.11 lacks %:z
+    return format_time(seconds, "%Y-%m-%d %H:%M (UTC%:z)", zone=None)
 
 
 @dataclass

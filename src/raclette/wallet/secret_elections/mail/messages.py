@@ -26,7 +26,7 @@ class Letter(NamedTuple):
     subject: str
     text: str
 
-    def filled(self, values: Mapping[str, str]) -> "Letter":
+    def filled(self, values: Mapping[str, str]) -> Letter:
         """Replace the placeholders. Control characters in a value become spaces; placeholders in it stay."""
 
         def value(found: re.Match[str]) -> str:

@@ -22,7 +22,6 @@ adds a family of related faults, so that the rare states of that family come oft
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from typing import TypeAlias
 
 from raclette.lab.hunt.catching_up.faulty_responses import GONE, LATE, SILENT, FaultyResponse
 from raclette.lab.hunt.catching_up.meetings import schedule
@@ -49,7 +48,7 @@ from raclette.lab.hunt.catching_up.meetings.schedule import (
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
 
-Theme: TypeAlias = Callable[[Meeting, Random], Meeting]
+type Theme = Callable[[Meeting, Random], Meeting]
 
 # Fields of `SyncLimits`. Each is lowered to one of its values in half of the meetings, so that short chains reach it.
 SMALL_LIMITS: Mapping[str, tuple[int, ...]] = {

@@ -5,7 +5,6 @@ follow. An answer consists of *rows*, (header, certificate) or (hash, body), and
 """
 
 from collections import Counter
-from typing import TypeAlias
 
 from raclette.lab.hunt.catching_up.faulty_responses import OLDER, ROW_CORRUPTIONS, Rows
 from raclette.lab.hunt.catching_up.meetings.blocks import BORDERS, StoredBlocks, blocks_of, certificate_of, kind_of
@@ -14,7 +13,7 @@ from raclette.lab.hunt.catching_up.meetings.serving import served_bodies, served
 from raclette.node.sync import Bodies, GetBodies, GetHeaders, Headers
 from raclette.primitives.randomness import Random
 
-Answer: TypeAlias = Headers | Bodies
+type Answer = Headers | Bodies
 
 
 class ScriptedPeer:

@@ -109,7 +109,7 @@ class Meeting:
             *(f"  {step}" for step in self.steps),
         ]
 
-    def simpler(self) -> Iterator["Meeting"]:
+    def simpler(self) -> Iterator[Meeting]:
         """Yield the meeting without one step or limit, or with one peer's options reset, to shrink a failing test."""
         yield from (replace(self, steps=steps) for steps in with_one_removed(self.steps))
         yield from (replace(self, limits=limits) for limits in with_one_key_removed(self.limits))

@@ -7,7 +7,7 @@ compares the result with an independent model. A *locator* lists hashes of the c
 from collections.abc import Sequence
 from functools import cache
 from itertools import accumulate
-from typing import TypeVar, cast
+from typing import cast
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -16,8 +16,6 @@ from raclette.lab.hunt.catching_up.meetings.blocks import GENESIS, StoredBlocks
 from raclette.node.sync import Bodies, GetBodies, GetHeaders, Headers, serve
 from raclette.primitives.randomness import Random
 from raclette.sim.harness.checker import Violation
-
-T = TypeVar("T")
 
 SERVING = "sync-serving"
 # The limits of one answer, and the bytes that each item counts towards `BYTES_MAX` beyond its own size.
@@ -72,7 +70,7 @@ def served_bodies(bodies: dict[bytes, bytes], request: GetBodies) -> Bodies:
     return Bodies(request.request, tuple((block_hash, (body,)) for block_hash, body in rows))
 
 
-def _prefix_that_fits(items: Sequence[T], sizes: Sequence[int]) -> tuple[T, ...]:
+def _prefix_that_fits[T](items: Sequence[T], sizes: Sequence[int]) -> tuple[T, ...]:
     """Return the longest prefix of `items` that fits into one answer; the first is sent even if it is too large."""
     fit = sum(total <= BYTES_MAX for total in accumulate(size + ITEM_OVERHEAD_BYTES for size in sizes))
     return tuple(items[: max(1, fit)])

@@ -17,6 +17,7 @@ Times are nanoseconds, and the rules REP-n are in spec/repetition.md.
 from collections import Counter
 from collections.abc import Container
 from dataclasses import dataclass, field
+from typing import Any
 
 from raclette.lab.hunt.catching_up.meetings.blocks import HeaderRules, StoredBlocks
 from raclette.node.sync import Ask, Bodies, Headers, Import, Penalise, Sync, SyncEffect
@@ -190,7 +191,11 @@ class Turn:
         if self.request is not None and (download := self.request.download) is not None:
             continues = not self.request.late or sync._downloads.waiting.get(peer) is download
             # The call changes these in place: the headers that are not queued yet, and two lists of checkpoint hashes.
-            copied = {"held": list(download.held), "marks": download.marks.copy(), "noted": list(download.noted)}
+            copied: dict[str, Any] = {
+                "held": list(download.held),
+                "marks": download.marks.copy(),
+                "noted": list(download.noted),
+            }
             if continues:
                 self.download = HeaderDownload(**(vars(download) | copied))
             else:

@@ -1,10 +1,8 @@
 """Group operations on BN254's curve y**2 = x**3 + 3, whose order is prime. None is the point at infinity."""
 
-from typing import TypeAlias
-
 from raclette.ledgers.evm.precompiles.bn254.field import ORDER, PRIME
 
-Point: TypeAlias = tuple[int, int] | None
+type Point = tuple[int, int] | None
 
 
 def is_on_curve(x: int, y: int) -> bool:

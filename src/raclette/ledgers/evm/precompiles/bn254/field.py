@@ -14,15 +14,13 @@ Source: Beuchat et al., High-Speed Software Implementation of the Optimal Ate Pa
 (Pairing 2010).
 """
 
-from typing import TypeAlias
-
 # X selects the curve from the family of Barreto and Naehrig (SAC 2005). ORDER is the number of the curve's points.
 X = 4965661367192848881
 PRIME = 36 * X**4 + 36 * X**3 + 24 * X**2 + 6 * X + 1
 ORDER = 36 * X**4 + 36 * X**3 + 18 * X**2 + 6 * X + 1
 
-Fp2: TypeAlias = tuple[int, int]
-Fp12: TypeAlias = tuple[Fp2, ...]
+type Fp2 = tuple[int, int]
+type Fp12 = tuple[Fp2, ...]
 
 ONE: Fp12 = ((1, 0),) + ((0, 0),) * 5
 

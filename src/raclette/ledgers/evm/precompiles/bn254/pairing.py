@@ -8,7 +8,6 @@ Source: Vercauteren, Optimal Pairings (IEEE Transactions on Information Theory, 
 """
 
 from collections.abc import Sequence
-from typing import TypeAlias
 
 from raclette.ledgers.evm.precompiles.bn254.field import (
     ONE,
@@ -30,7 +29,7 @@ from raclette.ledgers.evm.precompiles.bn254.field import (
 )
 
 # A point (x, y) of the twist. An Fp2 (a, b) is a + b*i; an Fp12 lists the Fp2 coefficients of 1, w ... w**5.
-Twist: TypeAlias = tuple[Fp2, Fp2]
+type Twist = tuple[Fp2, Fp2]
 
 # The constant term of the twist's equation.
 B = multiply((3, 0), invert((9, 1)))

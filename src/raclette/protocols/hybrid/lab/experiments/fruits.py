@@ -64,7 +64,7 @@ class Chain(NamedTuple):
     segment: int  # T0, in fruits
 
     @classmethod
-    def of(cls, fruits: int, depth: int, recency: int, delta: float) -> "Chain":
+    def of(cls, fruits: int, depth: int, recency: int, delta: float) -> Chain:
         """Derive window and segment as the theorem does."""
         window = recency * depth
         return cls(fruits, depth, window, ceil(5 * 2 * fruits * window / delta))
@@ -149,7 +149,7 @@ def simulate(
     return measure(settled, chain.segment)
 
 
-def measure(blocks: "np.ndarray", segment: int) -> AttackerShares:
+def measure(blocks: np.ndarray, segment: int) -> AttackerShares:
     """Compute the shares from one row per block: (is the attacker's, honest fruits, attacker's fruits).
 
     A segment starts at any block and ends with the block that completes it.

@@ -145,7 +145,7 @@ def measure(protocol: str, delay_ms: int, interval_s: int, count: int, seed: int
     return [Wait(*pair) for pair in zip(waits, predicted, strict=True)]
 
 
-def _predict(simulation: "Simulation", raws: Sequence[bytes]) -> list[int]:
+def _predict(simulation: Simulation, raws: Sequence[bytes]) -> list[int]:
     """Predict each transaction's delays from the committee and leader of its block."""
     from raclette.node.node import Node
     from raclette.primitives.signing import NODE_ID_BYTES
