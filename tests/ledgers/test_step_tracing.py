@@ -1,4 +1,4 @@
-"""Tests that both tracers count alike, in a process of any age, and that a failed counter is no verdict."""
+"""Tests that steps count as by `sys.settrace`, in a process of any age, and that a failed counter is no verdict."""
 
 import subprocess
 import sys
@@ -10,10 +10,8 @@ import pytest
 from raclette.ledgers import steps as steps_module
 from raclette.ledgers.size_probe import probe_sizes
 from raclette.ledgers.steps import CALLS_CHECKED, Steps
-from raclette.ledgers.tracing import Tracer
 from raclette.ledgers.user_code import TooLarge, call_user_code
 
-has_monitoring = pytest.mark.skipif(sys.version_info < (3, 13), reason="earlier versions have only one tracer")
 CONSTRUCTS = [
     "for i in range(9): pass",
     "i = 0\nwhile i < 9:\n    i += 1\n    if i % 2: continue",
@@ -38,6 +36,21 @@ CONSTRUCTS = [
 ]
 
 
+class SystemTracer:
+    """The reference: `sys.settrace`, by which nodes on Python 3.11 and 3.12 have counted the steps of stored blocks."""
+
+    get, set = sys.gettrace, sys.settrace
+
+    def open(self):
+        return None
+
+    def close(self, suspended):
+        pass
+
+    def follow(self, frame, function):
+        frame.f_trace = function
+
+
 def function_of(body):
     namespace = {"__name__": "user"}
     exec("import contextlib, copy, json, re\ndef f():\n" + textwrap.indent(body, "    "), namespace)
@@ -53,12 +66,11 @@ def count(function):
     return steps.used, ""
 
 
-@has_monitoring
 @pytest.mark.parametrize("body", CONSTRUCTS)
 def test_monitoring_counts_as_settrace_does(body, monkeypatch):
     function = function_of(body)
     monitored = {count(function) for _ in range(3)}
-    monkeypatch.setattr(steps_module, "TRACER", Tracer())
+    monkeypatch.setattr(steps_module, "TRACER", SystemTracer())
     assert monitored == {count(function_of(body))}
 
 
@@ -101,15 +113,13 @@ def forbid(event, arguments):
 @pytest.mark.parametrize(
     ("before", "calls", "expected"),
     [
-        pytest.param("outcome(); age()", 99, "{1}", marks=has_monitoring),
-        pytest.param("age()", 3, "{'MachineRefuses'}", marks=has_monitoring),
-        pytest.param("sys.monitoring.use_tool_id(4, 'other')", 3, "{1}", marks=has_monitoring),
-        pytest.param(
-            "[sys.monitoring.use_tool_id(i, 'other') for i in (3, 4)]", 3, "{'MachineRefuses'}", marks=has_monitoring
-        ),
-        pytest.param("rule = lambda: sys.monitoring.set_events(4, 0)", 3, "{'MachineRefuses'}", marks=has_monitoring),
+        ("outcome(); age()", 99, "{1}"),
+        ("age()", 3, "{'MachineRefuses'}"),
+        ("sys.monitoring.use_tool_id(4, 'other')", 3, "{1}"),
+        ("[sys.monitoring.use_tool_id(i, 'other') for i in (3, 4)]", 3, "{'MachineRefuses'}"),
+        ("rule = lambda: sys.monitoring.set_events(4, 0)", 3, "{'MachineRefuses'}"),
         ("sys.addaudithook(forbid)", 3, "{'MachineRefuses'}"),
-        pytest.param("", 9_000_000, "{1}", marks=[has_monitoring, pytest.mark.long]),
+        pytest.param("", 9_000_000, "{1}", marks=pytest.mark.long),
     ],
 )
 def test_counter_counts_or_fails_as_the_machine(before, calls, expected):

@@ -22,9 +22,8 @@ import gc
 import sys
 from collections.abc import Callable
 from contextvars import ContextVar
-from opcode import opmap
 from types import FrameType
-from typing import Any, TypeVar
+from typing import Any
 
 from raclette.ledgers.tracing import TRACER, is_main_thread
 from raclette.ledgers.traits import STEP_LIMIT as STEP_LIMIT
@@ -42,33 +41,27 @@ CALLS_WITHOUT_STEP_LIMIT = 2_002  # in validation on a chain without `STEP_LIMIT
 # Up to this depth, user code fits into Python's default recursion limit, so that limit need not be raised.
 CALLS_SHALLOW = 200
 # How much of Python's recursion limit must be free when user code starts, and once it nests beyond `CALLS_SHALLOW`.
-# Python 3.11 also counts comprehensions and compiled functions against that limit, so `_HEADROOM_DEEP` allows about
-# two levels for each of `CALLS_CHECKED`, and five for each of `CALLS_PROPOSED`.
+# `_HEADROOM_DEEP` allows about two levels for each of `CALLS_CHECKED`: uncounted packages nest calls too.
 _HEADROOM_SHALLOW = 850
 _HEADROOM_DEEP = 3_900
-# Python's recursion limit for deeply nested code. With 5,000, recursion through `sorted` overflows a C stack of 8 MiB
-# on Python 3.11.
+# Python's recursion limit for deeply nested code.
 RECURSION_LIMIT_RAISED = 4_200
-# Only Python 3.11 runs these as calls, so they add no depth.
+# Python mostly inlines these, so they add no depth where it runs them as calls.
 _COMPREHENSIONS = frozenset(("<listcomp>", "<setcomp>", "<dictcomp>"))
 # Two prices that other modules charge through `spend`. First, the steps for a read or write of the ledger's state.
 STEPS_PER_ACCESS = 20
 # Bytes of a record, bits of a shifted integer, or items of a repeated sequence, that cost one step.
 ITEMS_PER_STEP = 16
 # Validation allows this multiple of the limit, so that an honest proposal mostly stays valid on another Python:
-# 3.14 counts a generator inside `any` twice as high as 3.11.
+# 3.14 counts a generator inside `any` twice as high as 3.11, which has built stored blocks.
 VALIDATION_FACTOR = 4
 # Packages whose work depends on earlier calls or on the node's settings. Calls into them are not counted.
 _UNCOUNTED_PACKAGES = frozenset(
     ("importlib", "abc", "re", "enum", "typing", "encodings", "_strptime", "logging", "structlog", "warnings")
 )
-# An instruction that jumps to itself, as in `while True: pass`. Only Python 3.11 reports no line for it; else None.
-_SELF_JUMP = bytes((opmap["JUMP_BACKWARD"], 1)) if sys.version_info < (3, 12) else None
 
 # The step counter of the user code that is now running in this thread; None outside user code.
-RUNNING: ContextVar["Steps | None"] = ContextVar("steps", default=None)
-
-Result = TypeVar("Result")
+RUNNING: ContextVar[Steps | None] = ContextVar("steps", default=None)
 
 
 class _ResumeOnDelete:
@@ -78,7 +71,7 @@ class _ResumeOnDelete:
     at the end of the `except` block. Without this, the code would continue untraced and without limits.
     """
 
-    def __init__(self, steps: "Steps") -> None:
+    def __init__(self, steps: Steps) -> None:
         self._steps = steps
 
     def __del__(self) -> None:
@@ -88,11 +81,11 @@ class _ResumeOnDelete:
 class OutOfSteps(BaseException):
     """Interruption of user code that has used all its steps. `except Exception` does not catch it."""
 
-    def __init__(self, steps: "Steps") -> None:
+    def __init__(self, steps: Steps) -> None:
         self.resumption = _ResumeOnDelete(steps)  # held only so that it is deleted with this exception
 
 
-def _recursion_error(steps: "Steps") -> RecursionError:
+def _recursion_error(steps: Steps) -> RecursionError:
     """Return the interruption of user code that nests too many calls: Python's own error, which code may catch."""
     error = RecursionError("maximum recursion depth exceeded")
     vars(error)["resumption"] = _ResumeOnDelete(steps)  # the same attribute as in `OutOfSteps`
@@ -134,7 +127,7 @@ class Steps:
             if self.used > self.limit:
                 raise OutOfSteps(self)
 
-    def uncounted(self, function: Callable[..., Result], *arguments: object) -> Result:
+    def uncounted[Result](self, function: Callable[..., Result], *arguments: object) -> Result:
         """Call a function whose work depends on the node's caches, without counting."""
         was_paused, self._is_paused = self._is_paused, True
         try:
@@ -142,7 +135,7 @@ class Steps:
         finally:
             self._is_paused = was_paused
 
-    def untraced(self, function: Callable[..., Result], *arguments: object) -> Result:
+    def untraced[Result](self, function: Callable[..., Result], *arguments: object) -> Result:
         """Call a function with tracing off: faster than `uncounted`, but only for work that runs no user code."""
         previous_trace = TRACER.get()
         try:
@@ -151,7 +144,7 @@ class Steps:
         finally:
             TRACER.set(previous_trace)
 
-    def call(self, function: Callable[..., Result], *arguments: object) -> Result:
+    def call[Result](self, function: Callable[..., Result], *arguments: object) -> Result:
         """Call `function` and count. Raises OutOfSteps, RecursionError. A debugger's trace function is suspended.
 
         The caller must first call `make_room()`, so that Python's own recursion limit does not strike before ours.
@@ -211,19 +204,14 @@ class Steps:
             return self._on_uncounted
         if not self.has_limit:
             return None
-        if _SELF_JUMP and _SELF_JUMP in code.co_code:
-            # Such a loop gives no line events, so ask for an event at each instruction, and count the jumps.
-            frame.f_trace_opcodes = True
         return self._on_line
 
     def _on_line(self, frame: FrameType, event: str, argument: object) -> Any:
-        """Trace a frame of user code: charge one step for each line, and for each `_SELF_JUMP`."""
-        if event == "line" or (event == "opcode" and _jumps_to_itself(frame)):
+        """Trace a frame of user code: charge one step for each line."""
+        if event == "line":
             self.used += 1
             # An uncounted package may resume a generator of an earlier call, which must not end the running count.
             if self.used > self.limit and self._call_frame is not None:
-                if frame.f_trace_opcodes:  # Python 3.11.0 loses a line event's error if an opcode event follows
-                    frame.f_trace_opcodes = False
                 raise OutOfSteps(self)
         return self._on_line
 
@@ -260,7 +248,7 @@ def limited_steps() -> Steps | None:
 def make_room(needed: int = _HEADROOM_SHALLOW) -> None:
     """Increase Python's recursion limit if this thread cannot nest `needed` more calls.
 
-    It is never lowered again: Python 3.11 can abort if another thread is deeper than the new limit.
+    It is never lowered again: another thread may be running user code that needs the room.
     """
     frame: FrameType | None = sys._getframe()
     while frame is not None:  # the limit also counts the frames that are on the stack already
@@ -268,10 +256,6 @@ def make_room(needed: int = _HEADROOM_SHALLOW) -> None:
         frame = frame.f_back
     if sys.getrecursionlimit() < needed:
         sys.setrecursionlimit(max(needed, RECURSION_LIMIT_RAISED))
-
-
-def _jumps_to_itself(frame: FrameType) -> bool:
-    return frame.f_code.co_code[frame.f_lasti : frame.f_lasti + 2] == _SELF_JUMP
 
 
 def _is_raclette(frame: FrameType) -> bool:
