@@ -27,7 +27,7 @@ e5fba531 e96e9cb6 ede8511f efc2949e
 TYPED = """\
 import { keccak_256 } from "@noble/hashes/sha3.js";
 import encodeQR from "qr";
-import { sha256 } from "../vendor/noble-hashes-2.4.0/sha2.js";
+import { sha256 } from "../vendor/noble-hashes-2.5.1/sha2.js";
 import { toHex } from "./bytes.js";
 import { h } from "./dom.js";
 

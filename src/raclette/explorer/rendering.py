@@ -29,7 +29,7 @@ from raclette.store.times import ISO_UTC, format_time
 
 _CONTENT_TYPES = {"css": "text/css; charset=utf-8", "js": "text/javascript; charset=utf-8", "svg": "image/svg+xml"}
 # The explorer shares the wallet page's font. The path is relative to the package `raclette`.
-_FONT = "webapp/static/vendor/fontsource-variable-inter-5.3.2/files/inter-latin-wght-normal.woff2"
+_FONT = "webapp/static/vendor/fontsource-variable-inter-6.0.3/files/inter-latin-wght-normal.woff2"
 # Hex digits shown at the start of an abbreviated hash.
 _LEADING_HEX_DIGITS = 6
 # A rounded amount keeps this many decimals, or this many significant digits if it is below 1.
@@ -88,7 +88,7 @@ def _load_static_files() -> dict[str, File]:
         if suffix in _CONTENT_TYPES:
             content = entry.read_bytes()
             static_files[f"{stem}-{sha256(content).hexdigest()[:8]}.{suffix}"] = File(content, _CONTENT_TYPES[suffix])
-    static_files["inter-5.3.2.woff2"] = File((files("raclette") / _FONT).read_bytes(), "font/woff2")
+    static_files["inter-6.0.3.woff2"] = File((files("raclette") / _FONT).read_bytes(), "font/woff2")
     return static_files
 
 

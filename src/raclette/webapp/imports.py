@@ -9,14 +9,14 @@ from collections.abc import Iterable, Mapping
 
 # Folder in `static/vendor` by the name of its npm package.
 PACKAGES = {
-    "@noble/ciphers": "noble-ciphers-2.4.0",
-    "@noble/curves": "noble-curves-2.4.0",
-    "@noble/hashes": "noble-hashes-2.4.0",
-    "@scure/base": "scure-base-2.4.0",
-    "@scure/bip32": "scure-bip32-2.4.0",
-    "@scure/bip39": "scure-bip39-2.4.0",
+    "@noble/ciphers": "noble-ciphers-2.5.0",
+    "@noble/curves": "noble-curves-2.5.2",
+    "@noble/hashes": "noble-hashes-2.5.1",
+    "@scure/base": "scure-base-2.5.1",
+    "@scure/bip32": "scure-bip32-2.5.0",
+    "@scure/bip39": "scure-bip39-2.5.0",
     "fflate": "fflate-0.8.4",
-    "qr": "qr-0.7.2",
+    "qr": "qr-0.7.3",
     "saxen": "saxen-11.2.0",
 }
 # The browser's import map. Each package has two entries: "NAME" for its index.js, and "NAME/" for its other files.

@@ -1,7 +1,7 @@
 // Key derivation for `keystore.js`, off the page's thread. Posts {progress} from 0 to 1, then {derived}.
-import { pbkdf2 } from "/vendor/noble-hashes-2.4.0/pbkdf2.js";
-import { scrypt } from "/vendor/noble-hashes-2.4.0/scrypt.js";
-import { sha256 } from "/vendor/noble-hashes-2.4.0/sha2.js";
+import { pbkdf2 } from "/vendor/noble-hashes-2.5.1/pbkdf2.js";
+import { scrypt } from "/vendor/noble-hashes-2.5.1/scrypt.js";
+import { sha256 } from "/vendor/noble-hashes-2.5.1/sha2.js";
 
 onmessage = ({ data: { passphrase, salt, rounds, N, r, p } }) => {
   let shown = 0;
