@@ -14,8 +14,8 @@ from required_programs import report_missing
 def test_crowd_completes_every_ballot_or_payment(scene, tmp_path):
     for name in ("caddy", "chromium", "node", "openssl"):
         program(name)
-    if int(output_of("node", "--print", "parseInt(process.versions.node).toString()")) < 20:
-        report_missing("Node.js 20")
+    if int(output_of("node", "--print", "parseInt(process.versions.node).toString()")) < 26:
+        report_missing("Node.js 26")
     figures = tmp_path / "figures.json"
     assert main([scene, "3", "--within=1", "--stay=3", "--rate=1", f"--json={figures}"]) == 0
     (run,) = json.loads(figures.read_text())["runs"]

@@ -26,8 +26,8 @@ SEEDS = [
 @pytest.fixture
 def walk(tmp_path, monkeypatch):
     """Return a function that plays a walk, prints its steps, and returns the broken invariant or an empty text."""
-    if not shutil.which("node") or int(subprocess.check_output(["node", "--version"])[1:].split(b".")[0]) < 20:
-        report_missing("Node.js 20")
+    if not shutil.which("node") or int(subprocess.check_output(["node", "--version"])[1:].split(b".")[0]) < 26:
+        report_missing("Node.js 26")
     monkeypatch.setattr(batched_sender, "INTERVAL_S", 0)
 
     def play(role, seed, edits=()):
