@@ -1,14 +1,14 @@
 # The image of a node: see `raclette docs containers`. It holds no key, configuration or data; mount those at /node.
-FROM python:3.11-slim-bookworm
+FROM python:3.14-slim-bookworm
 
 COPY requirements/run.txt /opt/requirements.txt
 RUN python -m venv /opt/raclette \
  && /opt/raclette/bin/pip install --no-cache-dir --disable-pip-version-check --no-deps --require-hashes -r /opt/requirements.txt
 
-COPY src/raclette /opt/raclette/lib/python3.11/site-packages/raclette
+COPY src/raclette /opt/raclette/lib/python3.14/site-packages/raclette
 # The root is read-only when the node runs, so the bytecode is written now. A core dump would hold the node's key.
-RUN chmod -R a+rX /opt/raclette/lib/python3.11/site-packages/raclette \
- && /opt/raclette/bin/python -m compileall -q /opt/raclette/lib/python3.11/site-packages/raclette \
+RUN chmod -R a+rX /opt/raclette/lib/python3.14/site-packages/raclette \
+ && /opt/raclette/bin/python -m compileall -q /opt/raclette/lib/python3.14/site-packages/raclette \
  && printf '#!/bin/sh\nulimit -c 0\nexec /opt/raclette/bin/python -P -m raclette "$@"\n' > /usr/local/bin/raclette \
  && chmod 755 /usr/local/bin/raclette \
  && useradd --uid 10001 --user-group --home-dir /node/data --no-create-home raclette \

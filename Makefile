@@ -91,7 +91,7 @@ $(VENV)/dev.stamp: $(VENV)/run.stamp requirements/dev.txt
 
 nodejs:
 	@{ command -v node && command -v npm; } > /dev/null || \
-		{ echo "error: the checks of JavaScript need node and npm on the PATH: install Node.js (Debian: apt install npm; macOS: brew install node)" >&2; exit 1; }
+		{ echo "error: the checks of JavaScript need node and npm on the PATH: install Node.js 26 from nodejs.org" >&2; exit 1; }
 
 $(NPM)/npm.stamp: requirements/package.json requirements/package-lock.json | nodejs
 	@rm -f $@
@@ -230,19 +230,20 @@ operations: $(VENV)/dev.stamp ## Test the deployment files with Prometheus, ngin
 	$(call run_tests,1) -m '' tests/operations
 
 # Both wheels are built from commits, so that neither has stray files.
-server: setup ## Run the server's recipe of HEAD under a real systemd, in an emulated guest (as root on Debian 12; needs mmdebstrap and QEMU)
+server: setup ## Run the server's recipe of HEAD under a real systemd, in an emulated guest (as root on Debian 12; needs mmdebstrap, micromamba and QEMU)
 	rm -rf --one-file-system build/server && mkdir -p build/server
 	git archive --prefix=source/ --output build/server/new.tar HEAD
 	git archive --prefix=source/ --output build/server/old.tar $(or $(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history))
 	for age in new old; do $(BIN)/pip wheel --quiet --no-deps --no-build-isolation --wheel-dir build/server/$$age build/server/$$age.tar || exit 1; done
 	$(BIN)/pip download --quiet --only-binary :all: --dest build/server/libraries -r requirements/locked.txt pip setuptools wheel
+	$(BIN)/pip download --quiet --python-version 3.11 --only-binary :all: --dest build/server/libraries build/server/old/*.whl # for Debian's Python
 	sh tools/server_guest/build.sh build/server
 	for stage in publish replace move upgrade; do sh tools/server_guest/boot.sh build/server $$stage || exit 1; done
 
 belenios: $(VENV)/dev.stamp ## Check secret elections with belenios-tool (unpacks it from Debian with apt)
 	.ci/belenios
 
-arm: $(VENV)/dev.stamp ## Run stored chains, kernels and a sample of Ethereum's cases on emulated 64-bit Arm (needs Debian 12)
+arm: $(VENV)/dev.stamp ## Run stored chains, kernels and a sample of Ethereum's cases on emulated 64-bit Arm (needs Debian 12 and micromamba)
 	.ci/arm
 
 windows: $(VENV)/dev.stamp ## Run the tour of the wheel on a Windows Python under Wine, also with Linux peers (needs Debian 12 and micromamba; ONLY selects steps)
@@ -302,9 +303,9 @@ evm-fuzz: $(VENV)/dev.stamp ## Compare the native EVM with the plain one (or AGA
 web3-tests: $(VENV)/dev.stamp ## Run web3.py's node tests on a development chain
 	RACLETTE_WEB3=all $(BIN)/python -m pytest tests/web3_modules
 
-clients: setup ## Test the tools of docs/contracts/ethereum-tools.md against Raclette (needs Node.js 22 or micromamba; ONLY="anvil viem" selects)
-	if REQUIRE_PROGRAMS=1 .ci/programs node-22; then PATH="$(CURDIR)/build/programs/node/bin:$$PATH" $(BIN)/python tests/clients/run.py $(ONLY); \
-		else .ci/missing "Node.js 22 or micromamba"; fi
+clients: setup ## Test the tools of docs/contracts/ethereum-tools.md against Raclette (needs Node.js 26 or micromamba; ONLY="anvil viem" selects)
+	if REQUIRE_PROGRAMS=1 .ci/programs node-26; then PATH="$(CURDIR)/build/programs/node/bin:$$PATH" $(BIN)/python tests/clients/run.py $(ONLY); \
+		else .ci/missing "Node.js 26 or micromamba"; fi
 
 ##@ Laboratory and benchmarks
 
@@ -339,7 +340,7 @@ else
 	$(BIN)/python -m raclette.cli.benchmarks.speed_page docs/reference/performance.md < build/speed.json
 endif
 
-crowd: $(VENV)/dev.stamp ## Play a crowd of voters or wallets behind Caddy (needs Chromium and Node.js 20; ARGS="voters 300"; without ARGS, its help)
+crowd: $(VENV)/dev.stamp ## Play a crowd of voters or wallets behind Caddy (needs Chromium and Node.js 26; ARGS="voters 300"; without ARGS, its help)
 	PYTHONPATH=tools:tests:tests/explorer:tests/operations:tests/rpc:tests/webapp $(BIN)/python -m crowd $(or $(ARGS),--help)
 
 ##@ Manual and generated files

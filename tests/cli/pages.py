@@ -27,7 +27,7 @@ SECONDS = {"second": 1, "minute": 60, "hour": 3600}
 
 # The commands that test_pages_run.py does not run: a pattern for the start of "PAGE: COMMAND", and the reason.
 NOT_RUN = {
-    r"[\w-]+: (pip|pipx|uv tool|python3 -m venv|source) ": "changes the installation under test",
+    r"[\w-]+: (pip|pipx|uv tool|python3\.14 -m venv|source) ": "changes the installation under test",
     r"[\w-]+: make ": "needs a clone; test_pages.py checks the target",
     r"backup-and-upgrade: ": "needs a node's folder; test_backup.py runs it in one",
     r"create-a-network: |upgrade: ssh |join-and-tracker: raclette join 10\.": (

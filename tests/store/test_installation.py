@@ -22,7 +22,7 @@ WHEEL = {"url": "file:///wheels/raclette.whl", "archive_info": {}}
             "pipx_metadata.json",
             ["pip", "eth_tester"],
             WHEEL,
-            "pipx install --force 'raclette[lab,testing] @ file:///wheels/raclette.whl'",
+            "pipx install --force --python python3.14 'raclette[lab,testing] @ file:///wheels/raclette.whl'",
         ),
     ],
 )

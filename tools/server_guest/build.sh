@@ -1,6 +1,7 @@
 #!/bin/sh
 # Build the disk of a minimal Debian 12 in FOLDER, from the wheels in FOLDER/new and FOLDER/old. Run it as root.
-# alice has the new release, and bob the old one. Both may use sudo. There is no polkit, as on many servers.
+# alice has the new release, and bob the old one, on Debian's Python.
+# Both may use sudo. There is no polkit, as on many servers.
 set -eu
 folder=$(realpath "$1")
 root=$folder/root
@@ -17,12 +18,15 @@ add_user() {
     echo "$1 ALL=(ALL) NOPASSWD: ALL" > "$root/etc/sudoers.d/$1"
     cp -r "$root/root/.ssh" "$root/home/$1"
     inside root chown -R "$1:" "/home/$1"
-    inside "$1" pipx install "$2"
+    inside "$1" mkdir -p "/home/$1/.local/bin"
+    inside "$1" ln -s /opt/python/bin/python3.14 "/home/$1/.local/bin"
+    inside "$1" pipx install --python "$2" "$3"
 }
 
 # shellcheck disable=SC2016
 mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1)
 mmdebstrap --variant=apt --skip=chroot/mount --include="$packages,caddy,git,pipx,restic" bookworm "$root" "$mirror"
+"$(dirname "$0")/../../.ci/guest-python" "$root"
 
 cp -r "$folder/new" "$folder/old" "$folder/libraries" "$root/opt"
 printf '[global]\nno-index = true\nfind-links = /opt/libraries\n' > "$root/etc/pip.conf"
@@ -32,8 +36,8 @@ inside root mkdir -p /root/.ssh
 inside root ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
 cp "$root/root/.ssh/id_ed25519.pub" "$root/root/.ssh/authorized_keys"
 echo "guest $(cat "$root/etc/ssh/ssh_host_ed25519_key.pub")" > "$root/etc/ssh/ssh_known_hosts"
-add_user alice "/opt/new/$(ls "$folder/new")[locked]"
-add_user bob "/opt/old/$(ls "$folder/old")"
+add_user alice /home/alice/.local/bin/python3.14 "/opt/new/$(ls "$folder/new")[locked]"
+add_user bob /usr/bin/python3 "/opt/old/$(ls "$folder/old")"
 
 echo guest > "$root/etc/hostname"
 echo '127.0.0.1 localhost guest pay.example.org' > "$root/etc/hosts"

@@ -89,8 +89,7 @@ upgrade() {
     sed '/^pay.example.org/a header X-Club cheese' ~bob/vote/vote-1/Caddyfile >> /etc/caddy/Caddyfile
     as bob 'raclette new network cheese --hosts 127.0.0.1 --ledger evm > /dev/null; cp -a cheese/cheese-1 .'
     as bob "sh cheese-1/start; raclette send $member 1 --wallet cheese/wallet --no-wait"
-    # Between releases both wheels have one version, which pip would not install again.
-    as bob "pipx runpip raclette uninstall -q -y raclette; pipx install --force '$(ls /opt/new/*)[locked]'"
+    as bob "pipx uninstall raclette; pipx install --python ~/.local/bin/python3.14 '$(ls /opt/new/*)[locked]'"
     as bob "systemctl --user restart cheese-1; raclette send $member 2 --wallet cheese/wallet"
     version=$(as alice 'raclette --version')
     as bob 'raclette status' | grep -F "${version#raclette }"

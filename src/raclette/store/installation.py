@@ -8,6 +8,7 @@ import json
 import re
 import sys
 from pathlib import Path
+from sysconfig import get_python_version
 
 from raclette.system.interpreters import python_program
 from raclette.system.shell import program, quote
@@ -15,7 +16,11 @@ from raclette.system.shell import program, quote
 # For each extra, a package that only this extra installs, and whose presence therefore reveals it.
 _PACKAGE_OF_EXTRA = {"lab": "distributed", "testing": "eth_tester"}
 # For uv tool and pipx: the file that marks the tool's environments, and its command that reinstalls a package.
-_COMMAND_BY_MARKER = {"uv-receipt.toml": "uv tool install", "pipx_metadata.json": "pipx install --force"}
+# Unless pipx is told, it may rebuild the environment with the system's Python.
+_COMMAND_BY_MARKER = {
+    "uv-receipt.toml": "uv tool install",
+    "pipx_metadata.json": f"pipx install --force --python python{get_python_version()}",
+}
 
 
 def install_command(extra: str) -> str:

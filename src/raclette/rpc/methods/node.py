@@ -64,7 +64,7 @@ def register(table: MethodTable) -> None:
         """List the server's namespaces."""
         return dict.fromkeys(sorted({name.partition("_")[0] for name in table.methods}), "1.0")
 
-    table.add("web3_clientVersion", Reads.NODE, returns="text", example="Raclette/v0.27.0/linux-x86_64/python3.11.7")(
+    table.add("web3_clientVersion", Reads.NODE, returns="text", example="Raclette/v0.27.0/linux-x86_64/python3.14.8")(
         client_version
     )
     table.add(
