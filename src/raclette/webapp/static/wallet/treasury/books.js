@@ -58,7 +58,7 @@ async function readBooks({ start, end, zone }, progress) {
   /** @type {Books | undefined} */
   let books;
   let movements = table([[`time (${zone})`, ...MOVEMENTS]]);
-  for (let read = 0; !books || read < books.count; ) {
+  for (let read = 0; !books || read < books.count;) {
     const page = await call("raclette_books", start, end, read);
     if (!page.progress) {
       if (books && !page.movements.length) throw new Error(t("the chain has changed while the history was read"));
