@@ -1,5 +1,5 @@
 // Hexadecimal text, RLP and addresses.
-import { secp256k1 } from "@noble/curves/secp256k1.js";
+import { secp256k1 } from "./secp256k1.js";
 import { keccak_256 } from "@noble/hashes/sha3.js";
 import { bytesToHex, concatBytes, hexToBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 import { t } from "./texts.js";

@@ -1,5 +1,5 @@
 // Encrypted messages, with the bytes of `primitives/sealed_memos.py`, which describes the format.
-import { secp256k1 } from "@noble/curves/secp256k1.js";
+import { secp256k1 } from "./secp256k1.js";
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { addressOf, concat, fromHex, fromNumber, toNumber, utf8 } from "./bytes.js";

@@ -1,5 +1,5 @@
 // Account keys and signed transactions (EIP-1559), with the bytes of `chain/transaction.py`.
-import { secp256k1 } from "@noble/curves/secp256k1.js";
+import { secp256k1 } from "./secp256k1.js";
 import { keccak_256 } from "@noble/hashes/sha3.js";
 import { addressOf, concat, fromHex, rlp, toHex, toNumber } from "./bytes.js";
 import { t } from "./texts.js";
