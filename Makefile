@@ -3,7 +3,6 @@
 SHELL := /bin/bash
 # The interpreter of .venv. If empty: that of the present .venv, else one of the version in .python-version.
 PYTHON ?=
-PYTHON_VERSION := $(shell cat .python-version)
 VENV := .venv
 BIN := $(VENV)/bin
 SITE_VENV := build/site-venv
@@ -55,7 +54,7 @@ unexport PYTHONDONTWRITEBYTECODE
 # --no-compile halves the time; modules are compiled on first import.
 PIP_INSTALL := install --quiet --disable-pip-version-check --no-deps --no-compile
 INSTALL := $(BIN)/pip $(PIP_INSTALL)
-COMPILE := uv pip compile -q --no-strip-markers --generate-hashes --no-emit-index-url --no-header --no-annotate --python-version $(PYTHON_VERSION)
+COMPILE := uv pip compile -q --no-strip-markers --generate-hashes --no-emit-index-url --no-header --no-annotate --python-version $$(< .python-version)
 
 # $(call install_commit,FOLDER,LOCKS): unpack commit FROM in FOLDER, and install it with these of its locks in FOLDER/venv, on the interpreter of .venv.
 define install_commit
