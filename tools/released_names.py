@@ -7,6 +7,7 @@ delete its line, so that the removal shows in a diff. Keys of stored files are n
 import ast
 import inspect
 import re
+from annotationlib import Format, get_annotations
 from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
@@ -101,7 +102,7 @@ def _names_in(module: ModuleType) -> Iterator[str]:
         yield name
         for base in getattr(getattr(module, name), "__mro__", ()):
             if base.__module__.startswith("raclette"):
-                members = {*vars(base), *inspect.get_annotations(base)} - _ADDED_BY_LIBRARIES
+                members = {*vars(base), *get_annotations(base, format=Format.FORWARDREF)} - _ADDED_BY_LIBRARIES
                 yield from (f"{name}.{member}" for member in members if not member.startswith("_"))
 
 

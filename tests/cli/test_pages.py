@@ -89,7 +89,8 @@ def test_page_references_exist(page: Path, shell: Shell, tmp_path: Path, monkeyp
     text = page.read_text(encoding="utf-8")
     programs = {Path(file).name for file in re.findall(r"`python (\S+\.py)`", text) if not (ROOT / file).exists()}
     wrong += [f"{page.name}: no {file}" for file in programs if not (ROOT / "examples" / file).exists()]
-    for link in re.findall(r"\]\((?!https?:)([^)]+)\)", text):
+    prose = re.sub(r"(?s:```.*?```)|`[^`\n]+`", "", text)  # a generic function's signature looks like a link
+    for link in re.findall(r"\]\((?!https?:)([^)]+)\)", prose):
         name, _, heading = link.partition("#")
         target = page.parent / name if name else page
         if not target.exists() or (heading and heading not in headings(target)):

@@ -148,10 +148,10 @@ def test_arbitrary_bytes_raise_nothing_but_faults(frame: bytes) -> None:
 @settings(max_examples=600)
 @given(st.data())
 def test_mutated_frames_raise_nothing_but_faults(data: st.DataObject) -> None:
-    kind, gate, frame = data.draw(st.sampled_from(valid_frames()), "frame")
+    kind, gate, frame = data.draw(st.sampled_from(valid_frames()), label="frame")
     damaged = bytearray(frame)
-    for _ in range(data.draw(st.integers(1, 4), "mutations")):
-        place = data.draw(st.integers(0, len(damaged)), f"place in {kind}")
+    for _ in range(data.draw(st.integers(1, 4), label="mutations")):
+        place = data.draw(st.integers(0, len(damaged)), label=f"place in {kind}")
         match data.draw(st.sampled_from(("flip", "cut", "insert", "repeat", "splice"))):
             case "flip" if place < len(damaged):
                 damaged[place] ^= data.draw(st.integers(1, 255))
@@ -174,7 +174,7 @@ def test_the_right_shape_with_the_wrong_content_raises_nothing_but_faults(data: 
     frame = Frame()
     number = st.integers(0, 2**32 - 1)
     many = st.lists(st.one_of(st.binary(max_size=40), st.binary(min_size=32, max_size=32), rlp_items()), max_size=5)
-    field: Any = data.draw(st.sampled_from(list(Frame.DESCRIPTOR.fields)), "content")
+    field: Any = data.draw(st.sampled_from(list(Frame.DESCRIPTOR.fields)), label="content")
     content = getattr(frame, field.name)
     content.SetInParent()
     for part in field.message_type.fields:

@@ -2,6 +2,7 @@
 
 import inspect
 import math
+from annotationlib import Format
 from decimal import Decimal
 from fractions import Fraction
 from typing import get_args
@@ -17,6 +18,10 @@ pytestmark = pytest.mark.slow
 WRONG = (0.5, -1, 2**256, math.nan, math.inf, -math.inf, Decimal("NaN"), Fraction(1, 3), 1.1 * ETHER, "", " ", True)
 
 
+def parameters_of(function):
+    return inspect.signature(function, annotation_format=Format.FORWARDREF).parameters.values()
+
+
 def takes_integer(parameter):
     return int in (parameter.annotation, *get_args(parameter.annotation))
 
@@ -26,7 +31,7 @@ def integer_parameters(target, kind):
     for name, member in vars(kind).items():
         function = member.fset if isinstance(member, property) else member
         if inspect.isfunction(function) and (name == "__call__" or not name.startswith("_")):
-            _, *parameters = inspect.signature(function).parameters.values()
+            _, *parameters = parameters_of(function)
             needed = [each for each in parameters if each.default is each.empty and each.kind != each.VAR_POSITIONAL]
             usual = {each.name: 1 if takes_integer(each) else "0x" + "5b" * 20 for each in needed}
             for parameter in filter(takes_integer, parameters):
@@ -53,7 +58,7 @@ def test_every_integer_parameter_refuses_other_values_and_changes_nothing(chain)
 
 
 def test_every_number_of_a_new_chain_is_checked():
-    for parameter in filter(takes_integer, inspect.signature(Chain).parameters.values()):
+    for parameter in filter(takes_integer, parameters_of(Chain)):
         for value in WRONG:
             with pytest.raises(ConfigError, match=f"^{parameter.name} is"):
                 Chain(**{parameter.name: value})
