@@ -34,7 +34,7 @@ PAGE = "page"
 NPM_SCRIPTS = ("ethers", "viem", "viem-test", "wallet", "hardhat", "foundry", PAGE)
 # Python frameworks and their packages. Their pins conflict, so each has its own environment.
 FRAMEWORKS = {
-    "ape": "eth-ape==0.8.52 ape-foundry==0.8.12",
+    "ape": "eth-ape==0.8.51 ape-foundry==0.8.12",  # the plugin conflicts with the next release of Ape
     "brownie": "eth-brownie==1.22.2",
     "titanoboa": "titanoboa==0.2.8",
 }
