@@ -29,7 +29,7 @@ const isRefusal = text => words.REFUSED.test(text) && !words.UNCERTAIN.test(text
 export function titleOf(tab, control) {
   const label = labelOf(control);
   if (control.hasAttribute("aria-disabled")) return null;
-  if (words.PERMISSION.test(label) && control.matches(".secondary")) return null;
+  if (words.OPENS_PREVIEW.test(label) && control.matches(".secondary")) return null;
   if (words.CORRECT.test(label) && !tab.shown("[name=replace]").some(box => box.checked ?? true)) return null;
   return words.CONFIRMATIONS.find(([button]) => button.test(label))?.[1];
 }

@@ -7,8 +7,9 @@ export const CORRECT = /^Save name and address/;
 export const TRANSFER = /^((Pay|Issue|Withdraw) [\d.]+\sT|Send( message)?)$/;
 export const SIGN_IN = /In this browser$/;
 export const COPY_CODE = /^Copy the voting code/;
+const PERMISSION = /^(Suspend|Grant|Revoke|Admit|Reinstate)/;
 /** These labels also open the preview, in which they confirm. */
-export const PERMISSION = /^(Suspend|Grant|Revoke|Admit|Reinstate)/;
+export const OPENS_PREVIEW = new RegExp(`${PERMISSION.source}|^Withdraw \\d+ invitation`);
 export const JOIN = /^Join$/;
 /** The labels that lead from a voter's link to a ballot whose answer was changed after its check. */
 export const CHANGED_VOTE = ["Continue", "Vote again", "Ada", "Check", "Change", "Bo", "Check", "Cast"];
