@@ -41,10 +41,8 @@ can sign it, as can `raclette ledger send add 5`.
 # with instrumented (*watched*) integers, which charge steps for the size of a result before computing it.
 
 import json
-from annotationlib import Format
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import cache, partial
-from inspect import signature
+from functools import cache
 from itertools import takewhile
 from typing import Any
 
@@ -84,6 +82,7 @@ from raclette.primitives.errors import (
     Unjudged,
     UnknownQuery,
 )
+from raclette.primitives.function_signatures import signature_of
 from raclette.primitives.keys import ADDRESS_BYTES, AccountKey, checksum_address
 from raclette.primitives.spelling import accepted_are
 
@@ -446,7 +445,7 @@ _STANDARD_QUERIES: Mapping[str, Callable[[Sequence[Any], StateReader], Any]] = {
 }
 
 
-_signature = cache(partial(signature, annotation_format=Format.FORWARDREF))
+_signature = cache(signature_of)
 
 
 def _parse_integer(digits: str) -> int:

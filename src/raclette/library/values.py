@@ -11,12 +11,10 @@ All peers must reach the same verdict, so a rule's running time is limited in *s
 counts a step for each executed line, and work that hides within one line is charged separately.
 """
 
-from annotationlib import Format
 from collections.abc import Callable, Coroutine, Iterator
 from dataclasses import dataclass
 from decimal import Decimal
 from fractions import Fraction
-from inspect import signature
 from typing import Any
 
 import orjson
@@ -27,6 +25,7 @@ from raclette.ledgers.size_probe import charge_size, probe_sizes
 from raclette.ledgers.steps import RUNNING, STEPS_MAX
 from raclette.library.field_search import has_field
 from raclette.primitives.errors import ConfigError, Misuse
+from raclette.primitives.function_signatures import signature_of
 from raclette.primitives.keys import checksum_address
 
 # The deepest nesting of lists and dictionaries that orjson can write.
@@ -155,7 +154,7 @@ def check_rule(valid: Valid) -> None:
     """Raise ConfigError unless the rule can be called with a record and the past."""
     try:
         # `bind` tries two arguments without a call. Of a decorated rule, it is the wrapper that must take them.
-        signature(valid, follow_wrapped=False, annotation_format=Format.FORWARDREF).bind(None, None)
+        signature_of(valid, follow_wrapped=False).bind(None, None)
     except TypeError as error:
         accepted = "a function of two arguments, such as `def data_crit(record, past)`; `record.value` is the data"
         raise ConfigError(f"valid: {error}; accepted: {accepted}") from None

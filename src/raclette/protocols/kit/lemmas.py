@@ -6,12 +6,12 @@ the `History` of what honest replicas signed before. It returns False for a viol
 """
 
 import inspect
-from annotationlib import Format
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
 from raclette.primitives.errors import Misuse
+from raclette.primitives.function_signatures import signature_of
 from raclette.protocols.kit.history import FinalBlock, History
 from raclette.protocols.kit.words import Word
 
@@ -57,7 +57,7 @@ def lemma(*kinds: type[Word | FinalBlock]) -> Callable[[Check], Lemma]:
         )
 
     def declare(holds: Check) -> Lemma:
-        parameters = inspect.signature(holds, annotation_format=Format.FORWARDREF).parameters
+        parameters = signature_of(holds).parameters
         if not holds.__qualname__.isidentifier() or len(parameters) != 2:
             raise Misuse(
                 f"lemma {holds.__qualname__}: expected a function of (word, history) at the file's top level; `word` "

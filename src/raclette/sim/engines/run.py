@@ -13,7 +13,6 @@ import gc
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from hashlib import sha256
-from inspect import signature
 from statistics import median
 from typing import Any
 
@@ -23,6 +22,7 @@ from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Engine, EngineSetup
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
+from raclette.primitives.function_signatures import signature_of
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
 from raclette.sim.config import EPOCH_S, MINING_DIFFICULTY, MINING_INTERVAL_S, SimConfig
@@ -152,7 +152,7 @@ def run_engines(
     return EnginesRun(**locals()).run()  # `locals()` must hold exactly the arguments
 
 
-_DEFAULTS = {name: parameter.default for name, parameter in signature(run_engines).parameters.items()}
+_DEFAULTS = {name: parameter.default for name, parameter in signature_of(run_engines).parameters.items()}
 
 
 class EnginesRun:
