@@ -16,7 +16,7 @@ from required_programs import report_missing
 
 from raclette.ledgers import traits_of
 from raclette.ledgers.poll import POLL_ADDRESS
-from raclette.primitives.keys import checksum_address
+from raclette.primitives.keys import CURVE_ORDER, checksum_address
 from raclette.store.spreadsheets import as_text
 from raclette.wallet.secret_elections.exposure import exposure_of
 from raclette.webapp.imports import PACKAGES
@@ -279,3 +279,22 @@ def test_activity_does_not_call_a_delegation_a_cancellation(run):
 
 def test_activity_does_not_call_a_delegation_a_payment(run):
     assert titles_of(run, {"empty": (BO, b"")}, delegates=True) == {"empty": "Other transaction"}
+
+
+def test_curve_gives_the_bytes_of_the_librarys_own_module(run):
+    script = """async (m, ...inputs) => {
+        const [secret, other, digest] = inputs.map(m.fromHex);
+        const modules = await Promise.all([import("./lib/secp256k1.js"), import("@noble/curves/secp256k1.js")]);
+        return modules.map(({ secp256k1: curve }) => [
+            curve.getPublicKey(secret, false),
+            curve.getSharedSecret(secret, curve.getPublicKey(other, true), true),
+            curve.sign(digest, secret, { prehash: false, format: "recovered" }),
+            curve.sign(digest, secret, { prehash: false, format: "recovered", extraEntropy: other }),
+        ].map(m.toHex));
+    }"""
+    draw = random.Random(1)
+    secrets = [1, 2, CURVE_ORDER // 2, CURVE_ORDER - 1, *(draw.randrange(1, CURVE_ORDER) for _ in range(20))]
+    digests = [0, CURVE_ORDER, 2**256 - 1, *(draw.getrandbits(256) for _ in secrets[3:])]
+    cases = zip(secrets, reversed(secrets), digests, strict=True)
+    results = run(script, *([f"0x{number:064x}" for number in case] for case in cases))
+    assert [ours for ours, _ in results] == [librarys for _, librarys in results]
