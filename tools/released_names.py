@@ -80,7 +80,7 @@ def _python_names() -> Iterator[str]:
     """Yield the public modules with their names, and the names and members in the generated reference."""
     for public in public_modules():
         yield f"python {public}"
-        yield from (f"python {public} {name}" for name in _names_in(import_module(public)))
+        yield from (f"python {public} {name}" for name in names_in(import_module(public)))
     module = ""
     for section in manual.sections(manual.read("python-api")[1]):
         if section.level == 2:
@@ -96,7 +96,7 @@ def public_modules() -> list[str]:
     return re.findall(r"`(raclette[\w.]*)`", manual.read("public-modules")[1])
 
 
-def _names_in(module: ModuleType) -> Iterator[str]:
+def names_in(module: ModuleType) -> Iterator[str]:
     """Yield a module's `__all__`, or else the names that it defines, and the members that their classes define."""
     for name in getattr(module, "__all__", None) or _defined(inspect.getsource(module)):
         yield name

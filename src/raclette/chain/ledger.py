@@ -13,6 +13,8 @@ The node owns the state, and passes it to the ledger. A transaction goes through
 A block's *terms* are its base fee and gas limit. A *live* node is a real process, not a simulated one.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import repeat

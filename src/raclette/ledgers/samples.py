@@ -6,6 +6,8 @@ A ledger's module provides `sample_transactions(genesis, demand)` and, optionall
 The *sample accounts* have publicly known keys (`chain.genesis.sample_key`) and are identified by their index.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable, MutableMapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any

@@ -22,6 +22,8 @@ and `terms` wraps a committee protocol so that its validators can change.
 The *exam* is a protocol's conformance test. The *hunt* is randomised testing with faults and *liars* (Byzantine nodes).
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property

@@ -15,6 +15,8 @@ In callbacks, `parameters` are the protocol's settings in genesis. `consensus_st
 `status()` of its *engine*, the state machine that runs the protocol in a node. `members` are the enrolled nodes.
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple

@@ -8,6 +8,8 @@ Time is virtual, in seconds with nanoseconds; nodes are numbered from 0; the res
 (encoded messages), and *notices*, which are a node's reports to its host.
 """
 
+from __future__ import annotations
+
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from functools import partial

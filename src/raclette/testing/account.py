@@ -4,6 +4,8 @@ Reads go through `Chain.look`, which applies a function to the newest state. Set
 state directly, without a transaction.
 """
 
+from __future__ import annotations
+
 from typing import TYPE_CHECKING
 
 from raclette.ledgers.evm.contract import AccountRecord

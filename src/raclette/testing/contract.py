@@ -8,6 +8,8 @@ address string bound to the chain. `to_abi` and `from_abi` convert between a tes
 such as an `Account` and its 20 bytes. `Misuse` reports a mistake in the test, and `Reverted` a failure in the contract.
 """
 
+from __future__ import annotations
+
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any

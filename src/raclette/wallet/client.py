@@ -9,6 +9,8 @@ retry loop) to httpx. A call can fail in three ways:
 Wallets and tests use web3.py; this client exists because a load generator must cost less than what it measures.
 """
 
+from __future__ import annotations
+
 import asyncio
 import re
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence

@@ -16,6 +16,8 @@ such as block sync. Only `draw_node_parameters` and `fit_nodes` are specific to 
 A *kind* is the name of a type of message, such as "prepare". An *observer* is a replica without a vote.
 """
 
+from __future__ import annotations
+
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property

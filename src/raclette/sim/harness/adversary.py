@@ -17,6 +17,8 @@ A protocol exports its class as `ADVERSARY` in `lab.adversary`. Otherwise it get
 `protocols.kit`, or `Adversary` itself.
 """
 
+from __future__ import annotations
+
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple

@@ -4,6 +4,8 @@ An invariant runs in two kinds of simulation: in a *world of engines* (`harness.
 sync, and on *whole nodes* (`sim.checkers.engine_invariants`). An *instance* is one running engine, a `Replica`.
 """
 
+from __future__ import annotations
+
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar

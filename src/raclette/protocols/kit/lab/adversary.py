@@ -12,6 +12,8 @@ sends; to add one, name it in `LIES` and `lies`. A *forgery* is an extra message
 or `ACCEPTED`. Messages are typed `Any` where their fields depend on the protocol.
 """
 
+from __future__ import annotations
+
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
