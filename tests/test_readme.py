@@ -47,20 +47,6 @@ def test_overview_marks_the_protocols_that_declare_a_research_design() -> None:
     assert marked == {name: "research" if one.declared.research else "proven" for name, one in PROTOCOLS.items()}
 
 
-def in_seconds(text: str) -> float:
-    number, unit = re.findall(r"([\d.]+) (ms|s)", text)[0]
-    return float(number) / (1000 if unit == "ms" else 1)
-
-
-def test_overview_shows_the_medians_of_the_comparison() -> None:
-    page = (ROOT / "docs/study/compare-protocols.md").read_text()
-    compared = {row[0].strip("`"): row[2] for row in rows_of(page, "protocol")}
-    shown = dict(zip(names_in(rows_of(OVERVIEW, "protocol")), rows_of(OVERVIEW, "protocol"), strict=True))
-    assert set(shown) == set(compared)
-    for name, row in shown.items():
-        assert in_seconds(row[-1]) == pytest.approx(in_seconds(compared[name]), rel=0.01), name
-
-
 def test_every_documented_make_target_is_phony() -> None:
     makefile = (ROOT / "Makefile").read_text()
     phony = {name for line in re.findall(r"(?m)^\.PHONY: (.*)", makefile) for name in line.split()}

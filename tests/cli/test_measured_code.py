@@ -99,7 +99,7 @@ OTHER_FUNCTIONS = """
     accounts_of adopted alloc_of around attacks_of before_fork below check_engine check_ledger choice fault_from_json
     fault_to_json find_adapter find_adversary keep library members_after node_name open_scenario plan_faults prepare
     questions quiet_from read_scenario renew renew_block replace_block resolve rival_block rival_hash safe_depth
-    scenario_from scenario_names seconds select table to_config verdict with_medians with_values inspector_of
+    scenario_from scenario_names seconds select table to_config verdict with_values inspector_of
     short_hash leader_timeout_ns liars watched
 """
 COMMANDS = {

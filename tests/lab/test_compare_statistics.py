@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from raclette.lab.compare import Comparison, Row, summarise
-from raclette.lab.compare.docs_page import OVERVIEW, PAGE, renew
+from raclette.lab.compare.docs_page import PAGE, renew
 from raclette.lab.compare.page import answer, figures, trouble, write_numbers
 from raclette.lab.compare.plan import CASES, Job
 from raclette.lab.compare.run import PERCENTS, latency_quantiles, run_job
@@ -103,9 +103,8 @@ def test_timeouts_follow_the_parameters() -> None:
 
 def test_manual_renews_only_the_measured_parts(tmp_path: Path) -> None:
     (tmp_path / "docs/img").mkdir(parents=True)
-    for name in (PAGE, OVERVIEW):
-        (tmp_path / name).parent.mkdir(exist_ok=True)
-        shutil.copy(ROOT / name, tmp_path / name)
+    (tmp_path / PAGE).parent.mkdir()
+    shutil.copy(ROOT / PAGE, tmp_path / PAGE)
     rows = [row for case in CASES for row in runs("nakamoto", 7_000, case=case)]
     write_numbers(Comparison(("nakamoto",), seeds=1), rows, tmp_path / "compared")
     renew(tmp_path, tmp_path / "compared")
@@ -120,8 +119,5 @@ def test_manual_renews_only_the_measured_parts(tmp_path: Path) -> None:
     assert "| full | a | b |\n\n- First.\n\nSimulated with" in page
     assert "| chosen |" not in page
     assert (tmp_path / "docs/img/choice.svg").read_text() == "chosen"
-    before, after = (set((root / OVERVIEW).read_text().splitlines()) for root in (ROOT, tmp_path))
-    (changed,) = after - before
-    assert "| 7 s, six blocks deep" in changed
     with pytest.raises(ConfigError, match="expected a folder of"):
         renew(tmp_path, tmp_path / "docs")

@@ -1,10 +1,10 @@
-"""The generator of the measured parts of docs/study/compare-protocols.md and docs/concepts/protocols.md.
+"""The generator of the measured parts of docs/study/compare-protocols.md and faulty-validator.md.
 
 `python -m raclette.lab.compare.docs_page FOLDER...`, run in the repository, reads folders that `raclette lab compare
 --out` wrote. These are of three kinds.
 
 `comparison.json` has a `Row` for each protocol, seed and *case*: "calm" (no fault), "crash", "liar" (a Byzantine node)
-or "partition". It updates the table of results, and the median latencies in the overview of protocols.
+or "partition". It updates the table of results.
 
 `choice.json`, from `--which`, has the best protocols for each simulated network (*place*). It updates the table of
 networks, the sentences below it and the picture.
@@ -12,7 +12,6 @@ networks, the sentences below it and the picture.
 `liars.json`, from `--liars`, updates the table of docs/study/faulty-validator.md.
 """
 
-import re
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -24,12 +23,12 @@ from raclette.lab.compare.choice import MORE_PLACES, PLACES
 from raclette.lab.compare.choice_report import BEST_HEAD
 from raclette.lab.compare.plan import CASES
 from raclette.lab.compare.ranking import format_mean
-from raclette.lab.compare.run import Row, Summary, summarise
+from raclette.lab.compare.run import Row, summarise
 from raclette.lab.report.names import capital, counted
 from raclette.primitives.errors import ConfigError
 from raclette.version import VERSION
 
-PAGE, OVERVIEW, PICTURE = "docs/study/compare-protocols.md", "docs/concepts/protocols.md", "docs/img/choice.svg"
+PAGE, PICTURE = "docs/study/compare-protocols.md", "docs/img/choice.svg"
 LIARS_PAGE = "docs/study/faulty-validator.md"
 _HEAD = (
     "| protocol | final by | p50 | p99 | messages per block | bytes per block | timeout | longest pause, calm | crash "
@@ -105,17 +104,6 @@ def liars(results: liar_costs_report.Results) -> str:
     return "\n\n".join(paragraphs)
 
 
-def with_medians(overview: str, found: Sequence[Summary]) -> str:
-    """Replace the time at the start of the last cell in each protocol's row of the overview."""
-    for summary in found:
-        if summary.case == "calm" and "latency_p50_ms" in summary.estimates:
-            # Group 1 is the row from "| [`protocol`]" up to its last cell. The time after it is like "80 ms" or "1 min
-            # 5 s".
-            row = rf"(?m)^(\| \[`{re.escape(summary.protocol)}`\].*\| )[\d.]+ (?:ms|s|min(?: \d+ s)?)(?=[^|]*\|$)"
-            overview = re.sub(row, rf"\g<1>{format_mean(summary, 'latency_p50_ms')}", overview)
-    return overview
-
-
 def renew(root: Path, folder: Path) -> None:
     """Rewrite the parts below `root` that the results in `folder` measure. Raises ConfigError and OSError."""
     if (saved := folder / liar_costs_report.FILE).exists():
@@ -128,8 +116,6 @@ def renew(root: Path, folder: Path) -> None:
         # "recovered" is in the JSON, but is a property of `Row` and not a field.
         rows = [Row(**{key: value for key, value in run.items() if key != "recovered"}) for run in runs]
         page = replace_block(page, "table", table(rows))
-        overview = with_medians((root / OVERVIEW).read_text(encoding="utf-8"), summarise(rows))
-        (root / OVERVIEW).write_text(overview, encoding="utf-8", newline="\n")
     elif (folder / "choice.json").exists():
         results = orjson.loads((folder / "choice.json").read_bytes())
         if "best" not in results:
