@@ -258,10 +258,10 @@ DRILLS = (
     ("Recover from a lost quorum", correct_a_reset, 4, WITH_TERMS),
     ("Recover from a lost quorum", withdraw_a_reset, 4, WITH_TERMS),
 )
-# Every drill takes a backup. The other sections change no node, or need another release (`make upgrade`).
+# Every drill takes a backup. The other sections change no node, or need another release (`make upgrade`) or Python.
 WITHOUT_DRILL = {
     *("Backup and restore", "Back up the chain", "Back up keys and settings", "List the validators"),
-    *("Steps by release", "Upgrade a server", "Upgrades and new rules"),
+    *("Change the version of Python", "Steps by release", "Upgrade a server", "Upgrades and new rules"),
 }
 CASES = [(recipe, size, protocol) for _, recipe, size, protocols in DRILLS for protocol in protocols]
 
