@@ -2,7 +2,6 @@
 
 import inspect
 import math
-from annotationlib import Format
 from decimal import Decimal
 from fractions import Fraction
 from typing import get_args
@@ -11,7 +10,7 @@ import pytest
 
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.testing import ETHER, Account, Chain, RacletteBackend
-from raclette.testing.contract import Function
+from raclette.testing.contract import Function, Receipt
 
 pytestmark = pytest.mark.slow
 
@@ -19,7 +18,7 @@ WRONG = (0.5, -1, 2**256, math.nan, math.inf, -math.inf, Decimal("NaN"), Fractio
 
 
 def parameters_of(function):
-    return inspect.signature(function, annotation_format=Format.FORWARDREF).parameters.values()
+    return inspect.signature(function, eval_str=True, locals={"Chain": Chain, "Receipt": Receipt}).parameters.values()
 
 
 def takes_integer(parameter):
