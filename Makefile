@@ -235,7 +235,7 @@ server: setup ## Run the server's recipe of HEAD under a real systemd, in an emu
 	git archive --prefix=source/ --output build/server/old.tar $(or $(PREVIOUS_RELEASE),$(error this clone has no earlier release: fetch its history))
 	for age in new old; do $(BIN)/pip wheel --quiet --no-deps --no-build-isolation --wheel-dir build/server/$$age build/server/$$age.tar || exit 1; done
 	$(BIN)/pip download --quiet --only-binary :all: --dest build/server/libraries -r requirements/locked.txt pip setuptools wheel
-	$(BIN)/pip download --quiet --python-version 3.11 --only-binary :all: --dest build/server/libraries build/server/old/*.whl # for Debian's Python
+	$(BIN)/pip download --quiet --only-binary :all: --dest build/server/libraries build/server/old/*.whl
 	sh tools/server_guest/build.sh build/server
 	for stage in publish replace move upgrade; do sh tools/server_guest/boot.sh build/server $$stage || exit 1; done
 

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Build the disk of a minimal Debian 12 in FOLDER, from the wheels in FOLDER/new and FOLDER/old. Run it as root.
-# alice has the new release, and bob the old one, on Debian's Python.
+# alice has the new release, and bob the old one.
 # Both may use sudo. There is no polkit, as on many servers.
 set -eu
 folder=$(realpath "$1")
@@ -20,7 +20,7 @@ add_user() {
     inside root chown -R "$1:" "/home/$1"
     inside "$1" mkdir -p "/home/$1/.local/bin"
     inside "$1" ln -s /opt/python/bin/python3.14 "/home/$1/.local/bin"
-    inside "$1" pipx install --python "$2" "$3"
+    inside "$1" pipx install --python "/home/$1/.local/bin/python3.14" "$2"
 }
 
 # shellcheck disable=SC2016
@@ -36,8 +36,8 @@ inside root mkdir -p /root/.ssh
 inside root ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
 cp "$root/root/.ssh/id_ed25519.pub" "$root/root/.ssh/authorized_keys"
 echo "guest $(cat "$root/etc/ssh/ssh_host_ed25519_key.pub")" > "$root/etc/ssh/ssh_known_hosts"
-add_user alice /home/alice/.local/bin/python3.14 "/opt/new/$(ls "$folder/new")[locked]"
-add_user bob /usr/bin/python3 "/opt/old/$(ls "$folder/old")"
+add_user alice "/opt/new/$(ls "$folder/new")[locked]"
+add_user bob "/opt/old/$(ls "$folder/old")"
 
 echo guest > "$root/etc/hostname"
 echo '127.0.0.1 localhost guest pay.example.org' > "$root/etc/hosts"
