@@ -45,7 +45,7 @@ def config(folder: Path, name: str, *peers: PeerAddress) -> NodeConfigFile:
 
 
 def lacks(process: NodeProcess) -> int:
-    return len(process.node.vote_relay.missing())
+    return len(process.node.routes.missing())
 
 
 @pytest.mark.slow

@@ -4,8 +4,8 @@ import pytest
 from cluster import Cluster
 
 from raclette.ledgers.bank.samples import sample_transfers
+from raclette.node.consensus.bridge_routes import OVERDUE_AFTER
 from raclette.node.consensus.neighbours import Neighbourhood
-from raclette.node.consensus.vote_relay import OVERDUE_AFTER
 from raclette.node.host import Connected, Disconnected, Transmit
 from raclette.node.peers.links import Links
 from raclette.node.wire import Frame, Neighbours, encode_status
@@ -140,4 +140,4 @@ def test_statuses_and_links_cause_no_scan_of_the_validators(absent: int, monkeyp
     node.handle(Disconnected(cluster.now, cluster.node(1).node_id))
     node.handle(Connected(cluster.now, cluster.node(1).node_id))
     assert validators.scans == 0
-    assert len(node.vote_relay.missing()) == absent
+    assert len(node.routes.missing()) == absent

@@ -78,10 +78,10 @@ def test_bridge_gets_link_reports_that_it_has_lost() -> None:
     cluster.keep = lambda sender, receiver, sent: False
     cluster.unlink(0, 2)
     cluster.run(41_000)
-    assert cluster.node(1).vote_relay.reports == {}
+    assert cluster.node(1).routes.reports == {}
     cluster.keep = lambda sender, receiver, sent: True
     cluster.run(5_000)
-    assert cluster.node(1).vote_relay.receivers(cluster.node(0).node_id) == (cluster.node(2).node_id,)
+    assert cluster.node(1).routes.receivers(cluster.node(0).node_id) == (cluster.node(2).node_id,)
 
 
 def test_accepted_transaction_returns_when_its_funding_is_mined_again() -> None:

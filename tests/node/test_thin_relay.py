@@ -4,7 +4,7 @@ import pytest
 from term_cluster import TermCluster
 
 from raclette.ledgers.bank.samples import sample_transfers
-from raclette.node.consensus.vote_relay import OVERDUE_AFTER
+from raclette.node.consensus.bridge_routes import OVERDUE_AFTER
 from raclette.node.health.health_facts import evidence_of
 from raclette.node.wire import encode_transactions
 from raclette.primitives.units import MILLISECOND

@@ -101,7 +101,7 @@ def test_moves_on_links_reach_the_peers():
     more = Counter(frame.kind for frame in sent) - calm
     assert more["get-block-transactions"] > 20
     assert more["announcement"] > 60
-    assert simulation.world.hosts[0].node.vote_relay.is_used
+    assert simulation.world.hosts[0].node.routes.is_used
     simulation, _ = play(plan("reconnect to=1 every_ms=1500"))
     assert [simulation.world.network.link(3, peer).session > 1 for peer in range(3)] == [False, True, False]
 

@@ -83,7 +83,7 @@ def test_honest_nodes_do_not_bridge_between_twins(tmp_path: Path) -> None:
     assert simulation.run().agreed
     honest = [host for host in simulation.world.hosts if host.honest]
     ids = [host.node_id for host in simulation.world.hosts]
-    assert not any(host.node.vote_relay.receivers(author) for host in honest for author in ids)  # type: ignore[attr-defined]
+    assert not any(host.node.routes.receivers(author) for host in honest for author in ids)  # type: ignore[attr-defined]
 
 
 def test_full_mesh_sends_no_vote_twice(tmp_path: Path) -> None:
@@ -109,4 +109,4 @@ def views(simulation: Simulation) -> list[HostedNode]:
 def test_a_validator_knows_how_many_links_it_lacks(tmp_path: Path) -> None:
     simulation = Simulation(config(tmp_path, boot_node(4)))
     simulation.run()
-    assert [len(node.vote_relay.missing()) for node in views(simulation) if isinstance(node, Node)] == [0, 2, 2, 2]
+    assert [len(node.routes.missing()) for node in views(simulation) if isinstance(node, Node)] == [0, 2, 2, 2]

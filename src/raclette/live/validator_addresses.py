@@ -5,7 +5,7 @@ address. `on_frame` only stores records: on disk too, since the boot node may be
 dialling happens in the periodic `announce_and_dial`, which has two modes:
 
 - While the first validator set is in place, a validator sends its record only if it lacks links. Nodes between two
-  unlinked validators relay it along the paths of their votes (`node.consensus.vote_relay`).
+  unlinked validators relay it along the paths of their votes (`node.consensus.bridge_routes`).
 - Once the set has changed, or while a proposal would add nodes (*newcomers*), configured addresses may be out of date.
   All nodes then spread the records of the *members*: the validators and newcomers, for which `Node.is_needed` is true.
   So they can link up before the next *term*, the period of one validator set, begins. See `_follow_changes`.
@@ -139,7 +139,7 @@ class ValidatorAddresses:
         if terms is not None and (terms.current.number or node.newcomers):
             self._follow_changes(terms)
             return
-        missing = node.vote_relay.missing()  # the unlinked validators; empty if this node is no validator
+        missing = node.routes.missing()  # the unlinked validators; empty if this node is no validator
         if not missing:
             self._missing_since = None
         elif self._missing_since is None:
@@ -151,7 +151,7 @@ class ValidatorAddresses:
         # The oldest goes first, so that each is newer than the last when it reaches the peer's `on_frame`.
         for node_id, records in self._known.items():
             for record in reversed(records):
-                self._announce(record, node.vote_relay.receivers(node_id))
+                self._announce(record, node.routes.receivers(node_id))
 
     def _follow_changes(self, terms: Terms) -> None:
         """Spread the addresses of validators and newcomers to all nodes, and dial them if this node needs to."""

@@ -21,7 +21,7 @@ from raclette.gossip.missing import MissingItems
 from raclette.lab.mutants.contract import ON_COMMITTEE, ON_WORK, Mutant
 from raclette.lab.mutants.planting import PROGRESS, Swap, mutant
 from raclette.node import node as node_module
-from raclette.node.consensus.consensus_relay import ConsensusRelay
+from raclette.node.consensus.consensus_intake import ConsensusIntake
 from raclette.node.node import Node
 from raclette.node.peers import scores
 from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
@@ -40,7 +40,7 @@ SILENCE_NS = 2 * SECOND
 
 # The real methods, saved before any patch. `Node._guarded` runs an event's handler; `peer` is None for a timer.
 _guarded = Node._guarded
-_received = ConsensusRelay.received
+_received = ConsensusIntake.received
 _status = SyncHandler.status
 _release = HeaderCheck._release
 _restart_engine = Node.restart_engine
@@ -59,10 +59,10 @@ class _ClaimedHeights:
         self.highest[handler._chain] = max(status.height, self.highest.get(handler._chain, 0))
         _status(handler, peer, status)
 
-    def received(self, relay: ConsensusRelay, peer: bytes, message: ConsensusMessage) -> None:
+    def received(self, intake: ConsensusIntake, peer: bytes, message: ConsensusMessage) -> None:
         """Drop consensus messages while far below the claimed height, so that one false claim silences the node."""
-        if self.highest.get(relay._chain, 0) <= relay._chain.head.number + NEAR_BLOCKS:
-            _received(relay, peer, message)
+        if self.highest.get(intake._chain, 0) <= intake._chain.head.number + NEAR_BLOCKS:
+            _received(intake, peer, message)
 
 
 CLAIMED_HEIGHTS = _ClaimedHeights()
@@ -73,7 +73,7 @@ def _status_believed(self: SyncHandler, peer: bytes, status: Status) -> None:
     CLAIMED_HEIGHTS.status(self, peer, status)
 
 
-def _received_when_near(self: ConsensusRelay, peer: bytes, message: ConsensusMessage) -> None:
+def _received_when_near(self: ConsensusIntake, peer: bytes, message: ConsensusMessage) -> None:
     CLAIMED_HEIGHTS.received(self, peer, message)
 
 
@@ -101,7 +101,7 @@ def _guarded_blaming_silence(self: Node, peer: bytes | None, action: Callable[..
     SILENCE_TRACKER.guarded(self, peer, action, *arguments)
 
 
-def _never_deep(self: ConsensusRelay, parent: Header) -> bool:
+def _never_deep(self: ConsensusIntake, parent: Header) -> bool:
     """Deny that a block forks far below the head, so that the node executes it however costly that is."""
     return False
 
@@ -151,7 +151,7 @@ MUTANTS: tuple[Mutant, ...] = (
         source="CometBFT ASA-2025-001 (blocksync trusts the reported height)",
         invariants=PROGRESS,
         swaps=(
-            Swap(ConsensusRelay, "received", _received_when_near),
+            Swap(ConsensusIntake, "received", _received_when_near),
             Swap(SyncHandler, "status", _status_believed),
         ),
     ),
@@ -212,7 +212,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "gossiped blocks of any fork depth are executed and relayed: one on genesis walks the whole chain",
         source="Bitcoin Core 0.12 to 0.14: headers of minimum difficulty on genesis (disclosed in July 2024)",
         invariants=WORK,
-        swaps=(Swap(ConsensusRelay, "_forks_far_below_head", _never_deep),),
+        swaps=(Swap(ConsensusIntake, "_forks_far_below_head", _never_deep),),
     ),
     mutant(
         "N22",

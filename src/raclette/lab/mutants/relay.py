@@ -11,17 +11,17 @@ from raclette.node.consensus.block_reassembly import Assemblies, Waiting
 from raclette.node.consensus.body_fetcher import BodyFetcher
 from raclette.node.consensus.bridge import Bridge
 from raclette.node.consensus.byte_budgets import ByteBudgets
-from raclette.node.consensus.consensus_relay import ConsensusRelay
+from raclette.node.consensus.consensus_intake import ConsensusIntake
 from raclette.node.node import Node
 from raclette.node.peers.peer_penalties import PeerPenalties
 from raclette.node.peers.time_shares import TimeShares
 from raclette.node.wire import ConsensusMessage
 from raclette.protocols.pbft.tenure import Tenure
 
-_received, _add = ConsensusRelay.received, Assemblies.add
+_received, _add = ConsensusIntake.received, Assemblies.add
 
 
-def _deliver_bare_headers(self: ConsensusRelay, peer: bytes, parsed: ConsensusMessage) -> None:
+def _deliver_bare_headers(self: ConsensusIntake, peer: bytes, parsed: ConsensusMessage) -> None:
     """Give the engine a proposal without its list of transactions, unless the node has the block."""
     message, short_ids, is_public = parsed
     if short_ids is not None or is_public or not carries_block(message):
@@ -46,7 +46,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _bug("R181", "pbft", "RELAY-2", "an answer that fails at the gate uses up no request", "validator-bans",
          Swap(Node, "_settle", do_nothing)),
     _bug("R182", "hotstuff", "RELAY-4", "a forwarder can strip a proposal of its block", "whole-proposals",
-         Swap(ConsensusRelay, "received", _deliver_bare_headers)),
+         Swap(ConsensusIntake, "received", _deliver_bare_headers)),
     _bug("R183", "pbft", "RELAY-3", "only the first sender of a block is asked for its transactions", "whole-proposals",
          Swap(Assemblies, "add", _trust_the_first_sender)),
     _bug("R184", "pbft", "RELAY-7", "a bridge relays proposals that its engine has not accepted", "relay-budget",

@@ -11,8 +11,8 @@ from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, Swap, do_nothing, mutant
 from raclette.node import wire
 from raclette.node.consensus import thin_relay
+from raclette.node.consensus.bridge_routes import BridgeRoutes
 from raclette.node.consensus.consensus_gossip import ConsensusGossip
-from raclette.node.consensus.vote_relay import VoteRelay
 from raclette.node.host import Lane
 from raclette.node.pool.transactions import TransactionHandler
 from raclette.node.sync_handler import SyncHandler
@@ -23,7 +23,7 @@ _clear_doubts = TransactionHandler._clear_doubts
 
 def _repeat_to_validators(self: SyncHandler) -> None:
     """Repeat the node's status only to validators, instead of to all peers."""
-    status = self.own_status()._replace(neighbours=self._vote_relay.repeated_report())
+    status = self.own_status()._replace(neighbours=self._routes.repeated_report())
     validators = self._links.among(self._port.engine.validators())
     self._out.transmit(validators, Lane.CONSENSUS, wire.encode_status(status), "status")
 
@@ -56,7 +56,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _bug("R91", "pbft", "REP-2", "only validators get the repeated status: a follower misses the last block",
          Swap(SyncHandler, "_repeat", _repeat_to_validators)),
     _bug("R92", "pbft", "REP-3", "a link report is sent once",
-         Swap(VoteRelay, "repeated_report", do_nothing), checker="link-reports"),
+         Swap(BridgeRoutes, "repeated_report", do_nothing), checker="link-reports"),
     _bug("R93", "ballot", "REP-4", "a vote crosses a node without a vote only once",
          Swap(ConsensusGossip, "repeat", do_nothing)),
     _bug("R94", "nakamoto", "REP-5", "an accepted transaction is dropped while a reorganisation has undone its funding",

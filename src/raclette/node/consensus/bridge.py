@@ -2,9 +2,9 @@
 
     A ---- W ---- U        the *bridge* W relays A's signed messages to U, and U's to A
 
-`vote_relay` finds out for whom this node is a bridge; normally all validators are linked, and nothing is relayed. Only
-messages with a single signer, their *author*, are relayed; `peer` is the neighbour that delivered one. *Engines*, the
-consensus state machines, themselves repeat certificates and unsigned messages hop by hop.
+`bridge_routes` finds out for whom this node is a bridge; normally all validators are linked, and nothing is relayed.
+Only messages with a single signer, their *author*, are relayed; `peer` is the neighbour that delivered one. *Engines*,
+the consensus state machines, themselves repeat certificates and unsigned messages hop by hop.
 
 Any validator can claim a missing link and sign without end, so what is relayed must be bounded:
 
@@ -27,10 +27,10 @@ from raclette.chain.header import Header
 from raclette.chain.mempool import SHORT_ID_BYTES
 from raclette.engine.message import Message, author_of, carries_block
 from raclette.node.consensus.bounded_cache import remember
+from raclette.node.consensus.bridge_routes import BridgeRoutes
 from raclette.node.consensus.byte_budgets import ByteBudgets, Source
 from raclette.node.consensus.engine_port import EnginePort, accepted_block, frame_of
 from raclette.node.consensus.relayed_votes import REPEAT_AFTER, RelayedHashes, RelayStatus
-from raclette.node.consensus.vote_relay import VoteRelay
 from raclette.node.host import Lane
 from raclette.node.outbound import Outbound
 from raclette.node.peers.links import Links
@@ -67,7 +67,7 @@ class _Outgoing(NamedTuple):
 class Bridge:
     """This node's relay of other validators' messages, and its use of other bridges."""
 
-    def __init__(self, port: EnginePort, chain: Chain, out: Outbound, links: Links, routes: VoteRelay) -> None:
+    def __init__(self, port: EnginePort, chain: Chain, out: Outbound, links: Links, routes: BridgeRoutes) -> None:
         # `port` holds the engine, `out` has the clock and sends frames, and `routes` knows who relies on this node.
         self._port, self._chain, self._out, self._links, self._routes = port, chain, out, links, routes
         self._relayed = RelayedHashes()  # the messages of the last few seconds, so that none circulates for ever

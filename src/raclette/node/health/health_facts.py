@@ -66,7 +66,7 @@ def facts_of(node: Node) -> Facts:
     # `reached` are the validators that sign, among itself and those that it reaches directly or by relay.
     has_left = node.record.silence.is_replaced or node.reset_ahead is not None
     checks_quorum = has_vote or (me in voters and len(voters) > 1 and not has_left)
-    reached = {*node.vote_relay.reach(), *([me] if has_vote else [])}.difference(silent) if checks_quorum else ()
+    reached = {*node.routes.reach(), *([me] if has_vote else [])}.difference(silent) if checks_quorum else ()
     # The wall-clock time since which an empty block is due; 0 if it is due whatever the clock shows, None if none is.
     # Both the node's idle interval and the engine can ask for one, and the earlier counts.
     due_since = min((since for since in (node.idle.due_since(), report.due_since) if since is not None), default=None)
@@ -103,7 +103,7 @@ def facts_of(node: Node) -> Facts:
         mines_slowly=report.mines_slowly,
         is_forked=report.is_forked,
         fork=fork_of(node.sync.forks.findings, engine, me),  # peers whose certificates contradict our final blocks
-        unlinked=node.vote_relay.missing() if checks_quorum else (),
+        unlinked=node.routes.missing() if checks_quorum else (),
         reach=sum(weights.get(voter, default_weight) for voter in reached),
         quorum=report.quorum if checks_quorum else 0,
         turn=LeaderChanges(base if report.counted_from is None else report.counted_from, report.leaders_given_up),
@@ -138,7 +138,7 @@ def _with_gossiping_voters(node: Node, facts: Facts, report: HealthReport) -> Fa
     if me not in voters:
         return facts
     unlinked = set(voters).difference(node.links.among(voters), [me])
-    missing = unlinked & node.vote_relay.departed
+    missing = unlinked & node.routes.departed
     return replace(
         facts,
         unlinked=tuple(sorted(missing)),
@@ -217,7 +217,7 @@ def evidence_of(node: Node, now: int = 0) -> HeightEvidence:
     """Collect what the node knows of later blocks at the time `now`, or else at the time of its last event."""
     now, safe, (seats, quorum) = max(now, node.out.now), node.view.safe, seats_and_quorum(node.engine)
     # A follower need not be linked with any validator, so for it all validators count as reached.
-    reached = {node.node_id, *node.vote_relay.reach()} if node.vote_relay.is_voter(node.node_id) else seats
+    reached = {node.node_id, *node.routes.reach()} if node.routes.is_voter(node.node_id) else seats
     return _heights_of(node)._replace(
         age_ms=node.sync.assurance.age_ms(now),  # the time since peers last confirmed that we are current
         # The unreached validators are a quorum, so they could decide blocks without our noticing.

@@ -19,9 +19,9 @@ from raclette.sim.world import World
 def _check_link_report(node: Node, effects: Sequence[HostEffect]) -> Iterator[str]:
     """Yield what is wrong with the link report among the effects of one repetition."""
     terms = node.view.terms()
-    # The current term has the present validator set. `vote_relay.reports` holds the peers' reports.
+    # The current term has the present validator set. `routes.reports` holds the peers' reports.
     validators = set(() if terms is None else terms.current.record.validators)
-    if node.node_id not in validators or not node.vote_relay.reports:
+    if node.node_id not in validators or not node.routes.reports:
         return
     others = validators - {node.node_id}
     for sent in (effect for effect in effects if isinstance(effect, Transmit) and effect.kind == "status"):

@@ -7,7 +7,7 @@ but cannot send what no honest node would sign. A peer of both twins receives th
 from collections.abc import Collection
 
 from raclette.chain.ledger import Transaction
-from raclette.node.consensus import vote_relay
+from raclette.node.consensus import bridge_routes
 from raclette.node.host import (
     CancelTimer,
     Connected,
@@ -28,7 +28,7 @@ from raclette.sim.liars.contract import LiarContext, LiarKind
 
 _TIMER_PREFIXES = ("a/", "b/")  # prefixes that keep the two twins' timers apart
 # The timer after which a node reports its missing links, so that other validators (*bridges*) relay votes to it.
-_BRIDGE_TIMER = f"{vote_relay.OWNER}/{vote_relay.TIMER}"
+_BRIDGE_TIMER = f"{bridge_routes.OWNER}/{bridge_routes.TIMER}"
 
 
 class Twins:

@@ -21,7 +21,7 @@ from raclette.node.peers.links import Links
 from raclette.node.wire import Neighbours, Status, encode_status
 from raclette.primitives.units import MILLISECOND, SECOND
 
-# The node routes timers of this owner to `VoteRelay.fired`.
+# The node routes timers of this owner to `BridgeRoutes.fired`.
 OWNER = "bridge"
 TIMER = "neighbours"
 # Delay before missing links are reported, since links come up in bursts.
@@ -30,7 +30,7 @@ REPORT_DELAY = 250 * MILLISECOND
 OVERDUE_AFTER = 30 * SECOND
 
 
-class VoteRelay:
+class BridgeRoutes:
     """The exchange of link reports, and the routes that follow from them."""
 
     def __init__(self, port: EnginePort, out: Outbound, links: Links, own_status: Callable[[], Status]) -> None:

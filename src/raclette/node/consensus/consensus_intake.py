@@ -31,7 +31,7 @@ from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import InvalidHeader, NotYet, PeerFault
 
 
-class ConsensusRelay:
+class ConsensusIntake:
     """The first stage of a consensus message between the gate and the engine."""
 
     def __init__(
