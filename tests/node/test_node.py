@@ -271,7 +271,7 @@ def test_weight_is_counted_from_the_last_block_for_which_it_was_kept(monkeypatch
         for counted in (1 if row and any(row) else height, 0):  # and it is written down
             weighed.clear()
             parts = node.out, node.links, node.penalties, node.bodies, node.consensus_gossip, node.routes
-            assert SyncHandler(node, chain, node.store, *parts, Random(1, 1)).weight == height
+            assert SyncHandler(node, chain, node.store, *parts, Random(1, 1), audience=lambda: None).weight == height
             assert len(weighed) == counted
 
 

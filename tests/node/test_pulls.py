@@ -12,6 +12,10 @@ SIZE = WINDOW_BYTES // 4
 ITEMS = [keccak256(b"%d" % number) for number in range(12)]
 
 
+def make_pulls(asked, validators):
+    return Pulls(lambda peer, ids: asked.append((peer, list(ids))), lambda: VALIDATORS[:validators])
+
+
 @pytest.fixture
 def asked():
     return []
@@ -19,9 +23,7 @@ def asked():
 
 @pytest.fixture
 def pulls(asked):
-    pulls = Pulls(lambda peer, ids: asked.append((peer, list(ids))))
-    pulls.validators = lambda: VALIDATORS[:4]
-    return pulls
+    return make_pulls(asked, validators=4)
 
 
 def offer(pulls, peer, items, size=SIZE):
@@ -56,8 +58,8 @@ def test_request_to_an_observer_holds_up_neither_a_block_nor_a_validator(pulls, 
 
 
 @pytest.mark.parametrize(("validators", "requests"), [(4, 2), (7, 3), (0, 2)])
-def test_idle_validators_are_asked_until_one_is_honest(pulls, asked, validators, requests):
-    pulls.validators = lambda: VALIDATORS[:validators]
+def test_idle_validators_are_asked_until_one_is_honest(asked, validators, requests):
+    pulls = make_pulls(asked, validators)
     for peer in VALIDATORS[:4]:
         offer(pulls, peer, ITEMS[:1])
     assert asked == [(peer, ITEMS[:1]) for peer in VALIDATORS[:requests]]

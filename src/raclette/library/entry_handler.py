@@ -40,7 +40,7 @@ class EntryHandler(TransactionHandler):
 
     def __init__(self, node: Node, pool: EntryPool, fates: Fates) -> None:
         parts = node.store, node.decode, node.out, node.links, node.penalties, node.gossip, node.bodies
-        super().__init__(node.chain, pool, *parts, node.sync.is_behind)
+        super().__init__(node.chain, pool, *parts, node.sync.is_behind, lambda: node.engine.validators())
         self._node, self._pool, self._fates = node, pool, fates
         self._is_resend_due = False  # the chain has gained or lost entries since the last `end_turn`
         # Hashes of the entries that were refused while a block was built, since the last sweep.

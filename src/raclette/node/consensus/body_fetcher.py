@@ -19,13 +19,12 @@ from raclette.chain.compact import Lookup, Reassembly
 from raclette.chain.ledger import Transaction
 from raclette.chain.mempool import SHORT_ID_BYTES, Mempool
 from raclette.engine.events import Received
-from raclette.engine.message import author_of
+from raclette.engine.message import Message, author_of
 from raclette.gossip.events import Topic
 from raclette.node.consensus.block_reassembly import OWNER as ASSEMBLY
 from raclette.node.consensus.block_reassembly import Ask, Assemblies, Ready, Step, Wait, Waiting
 from raclette.node.consensus.bounded_cache import remember
 from raclette.node.consensus.byte_budgets import ByteBudgets, Source
-from raclette.node.consensus.consensus_gossip import ConsensusGossip
 from raclette.node.consensus.engine_port import EnginePort, accepted_block
 from raclette.node.host import Lane
 from raclette.node.outbound import Outbound
@@ -59,19 +58,23 @@ class BodyFetcher:
         links: Links,
         penalties: PeerPenalties,
         pulls: Pulls,
-        gossip: ConsensusGossip,
+        *,
         is_behind: Callable[[], bool],
+        on_assembled: Callable[[], None],
+        on_public_queued: Callable[[bytes, bytes, Message], None],
     ) -> None:
         """Start without waiting blocks.
 
         `port` holds the engine and its event queue. `out` sends frames, sets timers and has the time. `pulls` requests
         the transactions that peers have only announced. `is_behind()` says whether the node lacks final blocks.
+        `on_assembled()` is called when `assembled` has gained a block, and `on_public_queued(block_hash, peer,
+        message)` for each gossiped message that is queued for the engine with its block.
         """
         self._port, self._chain, self._mempool, self._out, self._links = port, chain, mempool, out, links
-        self._penalties, self._pulls, self._gossip, self._is_behind = penalties, pulls, gossip, is_behind
+        self._penalties, self._pulls, self._is_behind = penalties, pulls, is_behind
+        self._on_assembled, self._on_public_queued = on_assembled, on_public_queued
         # `hurry` moves the transactions that a block needs to the front of the queue of `pulls`.
         self._assemblies = Assemblies(lambda peer: peer in port.engine.validators(), pulls.hurry)
-        pulls.validators = lambda: port.engine.validators()
         # Peer -> number of our requests for transactions that it may still answer, however late or after reconnecting.
         self._owed: OrderedDict[bytes, int] = OrderedDict()
         # Transactions of the latest blocks by short id, and their bytes. Blocks of other leaders may repeat them.
@@ -80,8 +83,6 @@ class BodyFetcher:
         # The last completed blocks. The engine may not take one, if its view is over or its parent is missing. Sync
         # then takes the body from here instead of downloading it.
         self.assembled: OrderedDict[bytes, Block] = OrderedDict()
-        # Whether a block was completed since sync last looked at `assembled`. Sync's handler resets it.
-        self.has_assembled = False
         self.relayed = 0  # received answers for a block that their sender has not signed
         self._chain_bytes = 0  # of the transactions that the chain has included since the start
         self._listed = ByteBudgets(lambda: out.now * LISTED_BYTES_PER_SECOND // SECOND + self._chain_bytes)
@@ -230,14 +231,14 @@ class BodyFetcher:
             self._out.cancel_timer(ASSEMBLY, step.block.hash.hex())
             self._deliver(step.block, step.waiting)
             remember(self.assembled, step.block.hash, step.block, ASSEMBLED_MAX)
-            self.has_assembled = True
+            self._on_assembled()
 
     def _deliver(self, block: Block, waiting: Sequence[Waiting]) -> None:
         """Attach the complete block to each waiting message, and queue the messages for the engine."""
         for peer, message, public in waiting:
             whole = message.with_block(block)
             if public:
-                self._gossip.judging[block.hash] = (peer, whole)
+                self._on_public_queued(block.hash, peer, whole)
             self._port.enqueue(Received(self._out.now, peer, whole), straight=not public)
 
 

@@ -82,6 +82,10 @@ class ConsensusGossip:
 
     # Forwarding
 
+    def note_queued(self, block_hash: bytes, peer: bytes, message: Message) -> None:
+        """Note that a peer's public block is queued for the engine, so that `forward_accepted` decides on it."""
+        self.judging[block_hash] = (peer, message)
+
     def forward_accepted(self) -> None:
         """Gossip the blocks in `judging` that the engine has accepted. Call after it has handled all queued events."""
         judged, self.judging = self.judging, {}

@@ -14,7 +14,7 @@ Blocks are only pushed or announced. A *lane* is one of a link's send queues. `L
 `Lane.TRANSACTIONS`, so it also carries urgent control frames about transactions. REP-n are rules of spec/repetition.md.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from itertools import accumulate
 
 from raclette.gossip.events import (
@@ -41,7 +41,7 @@ from raclette.gossip.machine import Gossip
 from raclette.node.host import Lane
 from raclette.node.outbound import Outbound
 from raclette.node.peers.links import Links
-from raclette.node.peers.pulls import LARGE_BYTES, TICK, WINDOW_BYTES, Pulls
+from raclette.node.peers.pulls import LARGE_BYTES, OFFERS_MAX, TICK, WINDOW_BYTES, Pulls
 from raclette.node.wire import IDS_PER_FRAME_MAX, Announced, encode_announcement, encode_gone
 
 # Maps ids to pairs of (frame with their payloads, kind for traffic statistics). Ids no longer held are left out.
@@ -53,26 +53,42 @@ _LANES = {Topic.TRANSACTIONS: Lane.TRANSACTIONS, Topic.BLOCKS: Lane.BLOCKS}
 
 
 class GossipHandler:
-    """Drives one node's `Gossip`. Each topic must be registered with `serve` before use.
+    """Drives one node's `Gossip`. Each topic must be registered with `serve` before use."""
 
-    `out` has the clock, sends frames and sets timers. `links` tells which links are busy; without it, none is.
-    """
+    def __init__(
+        self,
+        gossip: Gossip,
+        out: Outbound,
+        links: Links,
+        *,
+        pool_count_max: int,
+        validators: Callable[[], Collection[bytes]],
+        is_catching_up: Callable[[], bool],
+        sizes: Callable[[Sequence[bytes]], Sequence[int]],
+        answer: Callable[[Sequence[bytes]], tuple[list[tuple[bytes, str]], list[bytes]]],
+    ) -> None:
+        """Start without neighbours.
 
-    def __init__(self, gossip: Gossip, out: Outbound, links: Links | None = None) -> None:
-        self._gossip = gossip
-        self._out = out
-        self._links = Links(gossip.self_id) if links is None else links
+        Args:
+            gossip: the state machine.
+            out: has the clock, sends frames and sets timers.
+            links: tells which links are busy.
+            pool_count_max: the most transactions in the mempool. At least as many offers of each peer are kept.
+            validators: returns the current validators' ids.
+            is_catching_up: returns whether sync is downloading a long stretch of the chain.
+            sizes: returns the bytes of each transaction, or 0 if it is not in the mempool.
+            answer: returns the frames for a request of transactions, and the ids that cannot be sent. Unlike the
+                topic's `Payloads`, it also finds transactions that have left the mempool for a recent block.
+        """
+        self._gossip, self._out, self._links = gossip, out, links
+        self._is_catching_up, self._sizes, self._answer_frames = is_catching_up, sizes, answer
         # Tracks the peers' offers and requests them. It is falsy while no offer or request is open.
-        self.pulls = Pulls(lambda peer, ids: self._send_control((peer,), Verb.GRAFT, Topic.TRANSACTIONS, ids))
+        self.pulls = Pulls(
+            lambda peer, ids: self._send_control((peer,), Verb.GRAFT, Topic.TRANSACTIONS, ids),
+            validators,
+            offers_max=max(OFFERS_MAX, pool_count_max),
+        )
         self._is_ticking = False  # whether PULL_TIMER is set
-        # The next two are placeholders, which the node's transaction relay replaces. `sizes` returns the bytes of each
-        # transaction, or 0 if it is not in the mempool.
-        self.sizes: Callable[[Sequence[bytes]], Sequence[int]] = lambda ids: [0] * len(ids)
-        # `answer` returns the frames for a request of transactions, and the ids that cannot be sent. Unlike the
-        # topic's `Payloads`, it also finds transactions that have left the mempool for a recent block.
-        self.answer: Callable[[Sequence[bytes]], tuple[list[tuple[bytes, str]], list[bytes]]] = lambda ids: ([], [])
-        # Replaced by the node: whether sync is downloading a long stretch of the chain.
-        self.is_catching_up: Callable[[], bool] = lambda: False
         # The callbacks given to `serve`.
         self._payloads: dict[Topic, Payloads] = {}
         self._holds: dict[Topic, Callable[[bytes], bool]] = {}
@@ -152,7 +168,7 @@ class GossipHandler:
         # `by_load` splits the peers by whether their link is busy. A busy link gets only offers. An idle
         # one gets up to WINDOW_BYTES pushed per call, and offers for the rest.
         for group, is_busy in self._links.by_load(peers):
-            offered = _offers(self.sizes(ids), 0 if is_busy else WINDOW_BYTES, WINDOW_BYTES if again else LARGE_BYTES)
+            offered = _offers(self._sizes(ids), 0 if is_busy else WINDOW_BYTES, WINDOW_BYTES if again else LARGE_BYTES)
             # `offered` has the size of each item that must be offered, and 0 for each that is sent whole.
             pairs = list(zip(ids, offered, strict=True))
             self._send_whole(group, topic, [item for item, size in pairs if not size])
@@ -167,7 +183,7 @@ class GossipHandler:
 
     def _answer(self, peers: tuple[bytes, ...], topic: Topic, ids: Sequence[bytes]) -> None:
         """Send the requested items, and a "gone" frame that names the transactions we no longer have (REP-14)."""
-        frames, gone = self.answer(ids) if topic is Topic.TRANSACTIONS else (self._payloads[topic](ids), [])
+        frames, gone = self._answer_frames(ids) if topic is Topic.TRANSACTIONS else (self._payloads[topic](ids), [])
         if gone:
             self._out.transmit(peers, Lane.BLOCKS, encode_gone(topic, gone), "gone")  # overtakes queued transactions
         for frame, kind in frames:
@@ -180,7 +196,7 @@ class GossipHandler:
             return
         for group, is_busy in self._links.by_load(peers):
             # On an idle link the budget covers all small transactions, so only the large ones become offers.
-            offered = _offers(self.sizes(ids), push_bytes=0 if is_busy else len(ids) * LARGE_BYTES)
+            offered = _offers(self._sizes(ids), push_bytes=0 if is_busy else len(ids) * LARGE_BYTES)
             self._transmit(group, verb, topic, ids, offered if any(offered) else ())
 
     def _transmit(
@@ -194,7 +210,7 @@ class GossipHandler:
         """Handle a peer's IHAVE, GRAFT or PRUNE. Duplicate ids count once."""
         now, topic = self._out.now, message.topic
         if message.verb is Verb.IHAVE:
-            if topic is Topic.BLOCKS and self.is_catching_up():
+            if topic is Topic.BLOCKS and self._is_catching_up():
                 return  # sync will bring these blocks. On its full line pushes are late, so each link would turn eager
             holds = self._holds[topic]
             if self._has_room[topic]():

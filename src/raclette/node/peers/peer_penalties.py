@@ -45,20 +45,21 @@ class PeerPenalties:
         out: Outbound,
         validators: Callable[[], tuple[bytes, ...]],
         newcomers: Callable[[], tuple[bytes, ...]] = tuple,
+        knows_rules: Callable[[], bool] = lambda: True,
     ) -> None:
         """Load scores and evidence. Raises StoreDamaged.
 
         `validators()` returns the current validators, and `newcomers()` the nodes that are about to become ones.
+        `knows_rules()` returns whether this release can follow the chain's current rules.
         """
         self._store = store
         self._links = links
         self._out = out
         self._validators = validators
         self._newcomers = newcomers
+        self._knows_rules = knows_rules
         self._scores = Scores(store)
         self.rations = Rations()
-        # Returns whether this release can follow the chain's current rules. The node sets it where rules can change.
-        self.knows_rules: Callable[[], bool] = lambda: True
         self._evidence = {key for key, _ in store.scan(Table.EVIDENCE)}  # kept equal to the table's keys
 
     def score(self, peer: bytes) -> int:
@@ -81,7 +82,7 @@ class PeerPenalties:
 
     def fault(self, peer: bytes, reason: str, detail: str = "", *, proven: bool = False) -> None:
         """Count a fault; disconnect the peer if its score reaches the limit or the fault is `proven` by evidence."""
-        if not proven and not self.knows_rules():
+        if not proven and not self._knows_rules():
             return
         # Some reasons, such as a timeout, cost no points and are only counted.
         has_cost = proven or points_for(reason) > 0

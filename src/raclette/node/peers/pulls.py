@@ -67,12 +67,14 @@ class _Source:
 class Pulls:
     """The items that peers have offered and this node lacks."""
 
-    def __init__(self, request: Callable[[bytes, tuple[bytes, ...]], None]) -> None:
-        """`request(peer, items)` asks the peer for these transactions."""
-        self._request = request
-        # The node replaces these two defaults. `validators` returns the current validators' ids; by default none.
-        self.validators: Callable[[], Collection[bytes]] = tuple
-        self.offers_max = OFFERS_MAX
+    def __init__(
+        self,
+        request: Callable[[bytes, tuple[bytes, ...]], None],
+        validators: Callable[[], Collection[bytes]],
+        offers_max: int = OFFERS_MAX,
+    ) -> None:
+        """`request(peer, items)` asks the peer for these transactions. `validators()` returns the validators' ids."""
+        self._request, self._validators, self._offers_max = request, validators, offers_max
         self._sources: dict[bytes, _Source] = {}  # by peer id; only `_fill_window` and `down` remove entries
         # Each requested item with the sources that owe it. It mirrors the `requests` of all sources.
         self._owed_by: dict[bytes, list[_Source]] = {}
@@ -84,10 +86,10 @@ class Pulls:
 
     def announced(self, peer: bytes, sizes: Mapping[bytes, int]) -> None:
         """Note that a peer has these items, and request those that its window admits."""
-        source, validators = self._sources.setdefault(peer, _Source()), self.validators()
+        source, validators = self._sources.setdefault(peer, _Source()), self._validators()
         source.is_voter = peer in validators or not validators
         for item, size in sizes.items():
-            if len(source.offers) < self.offers_max and item not in source.requests:
+            if len(source.offers) < self._offers_max and item not in source.requests:
                 # The size is only the peer's claim. The upper limit keeps it from buying a distant deadline.
                 source.offers[item] = min(max(size, ITEM_BYTES_MIN), WINDOW_BYTES)
         self._fill_window(peer)
@@ -191,7 +193,7 @@ class Pulls:
             if not wanted and source.is_voter:
                 # This validator is idle, so it is also asked for items that up to f others owe. f is taken as at least
                 # 1, so that this also works with fewer than four known validators.
-                wanted = self._open_requests(source, owed, others_max=max(1, (len(self.validators()) - 1) // 3))
+                wanted = self._open_requests(source, owed, others_max=max(1, (len(self._validators()) - 1) // 3))
         if wanted:
             self._request(peer, wanted)
         elif not source.requests and not source.offers:
