@@ -80,8 +80,8 @@ def test_node_without_a_trusted_block_takes_the_false_past_and_then_refuses_to_s
 def test_proof_turns_from_a_lying_peer_to_the_next(lie):
     net, trusted = two_pasts("pbft")
     liar = net.start(REMOVED).node(REMOVED)
-    honest = liar._contents[trusted_block.GetHeaders]
-    liar._contents[trusted_block.GetHeaders] = lambda peer, ask: (
+    honest = liar.quotas._handlers[trusted_block.GetHeaders]
+    liar.quotas._handlers[trusted_block.GetHeaders] = lambda peer, ask: (
         lie == "silence" or honest(peer, ask._replace(target=b""))
     )
     node = start_trusting(net, trusted)

@@ -12,8 +12,8 @@ from raclette.node.consensus.body_fetcher import BodyFetcher
 from raclette.node.consensus.bridge import Bridge
 from raclette.node.consensus.byte_budgets import ByteBudgets
 from raclette.node.consensus.consensus_intake import ConsensusIntake
-from raclette.node.node import Node
 from raclette.node.peers.peer_penalties import PeerPenalties
+from raclette.node.peers.quotas import PeerQuotas
 from raclette.node.peers.time_shares import TimeShares
 from raclette.node.wire import ConsensusMessage
 from raclette.protocols.pbft.tenure import Tenure
@@ -44,7 +44,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _bug("R180", "pbft", "RELAY-1", "a validator is banned without evidence", "validator-bans",
          Swap(PeerPenalties, "_is_validator", lambda self, peer: False)),
     _bug("R181", "pbft", "RELAY-2", "an answer that fails at the gate uses up no request", "validator-bans",
-         Swap(Node, "_settle", do_nothing)),
+         Swap(PeerQuotas, "charge_failed", do_nothing)),
     _bug("R182", "hotstuff", "RELAY-4", "a forwarder can strip a proposal of its block", "whole-proposals",
          Swap(ConsensusIntake, "received", _deliver_bare_headers)),
     _bug("R183", "pbft", "RELAY-3", "only the first sender of a block is asked for its transactions", "whole-proposals",

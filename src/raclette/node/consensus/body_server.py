@@ -23,7 +23,7 @@ GRANTS_PER_BLOCK, GRANTS_MAX = 2, 16_384
 
 
 class BodyServer:
-    """Server of the bodies of accepted blocks. The node limits the rate of requests that are not granted here."""
+    """Server of the bodies of accepted blocks. `PeerQuotas` limits the rate of requests that are not granted here."""
 
     def __init__(self, port: EnginePort, chain: Chain, out: Outbound) -> None:
         self._port, self._chain, self._out = port, chain, out

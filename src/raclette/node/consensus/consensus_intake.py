@@ -27,7 +27,7 @@ from raclette.node.consensus.consensus_gossip import ConsensusGossip
 from raclette.node.consensus.engine_port import EnginePort, frame_of
 from raclette.node.health.turnout import Turnout
 from raclette.node.outbound import Outbound
-from raclette.node.wire import ConsensusMessage
+from raclette.node.wire import ConsensusMessage, Stale
 from raclette.primitives.errors import InvalidHeader, NotYet, PeerFault
 
 
@@ -86,6 +86,11 @@ class ConsensusIntake:
         # RELAY-4: any forwarder can strip a proposal of its body, and an engine would take that for the author's word.
         elif author is None:
             self._port.enqueue(Received(self._out.now, peer, message), straight=not public)
+
+    def note_stale(self, peer: bytes, stale: Stale) -> None:
+        """Count a vote that the gate has skipped as obsolete towards its sender's turnout."""
+        if author_of(stale.message) == peer:  # the link stands in for the unverified signature
+            self.turnout.hear(self._out.now, peer, stale.message)
 
     def _should_reassemble(self, peer: bytes, header: Header) -> bool:
         """Check a block's header, and return whether its body should be reconstructed.

@@ -15,14 +15,12 @@ from typing import Any
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE, MILLISECOND, SECOND
 
-# The prefix of the name of the node's timer for postponed requests.
-OWNER = "service"
 # Answer bytes per peer: the rate per second, and the burst, which is twice a syncing peer's buffer (64 MiB).
 SERVED_BYTES_PER_SECOND = 8 * MEBIBYTE
 SERVED_BYTES_BURST = 128 * MEBIBYTE
 # The minimum charge for a request, even if its answer is empty. This limits a peer to 512 requests a second.
 QUESTION_BYTES = 16 * KIBIBYTE
-# What the node adds to a charge for each block that it has looked up, found or not.
+# What `quotas` adds to a charge for each block that it has looked up, found or not.
 LOOKUP_BYTES = 1 * KIBIBYTE
 # A rationed validator's charge for each transaction, besides its bytes. It allows about 500 a second, whose senders
 # take 4 % of a core to recover.
@@ -42,7 +40,7 @@ PEERS_MAX = 4_096
 class AnswerRateLimit:
     """Each peer's debt in bytes and its postponed requests (decoded messages, which are tuples).
 
-    The node first calls `postpones` for a request, or `admit` for a message that never waits, such as an announcement.
+    `quotas` first calls `postpones` for a request, or `admit` for a message that never waits, such as an announcement.
     It calls `charge` after answering, when the size is known, so one answer may overshoot the burst limit. While
     requests wait, it runs one timer for `due_in` (at least a TICK), and calls `take_due` when that fires.
     """

@@ -46,7 +46,7 @@ def node_sizes(node: Node) -> Iterable[Size]:
     yield Size("conduct.evidence", len(node.penalties._evidence), EVIDENCE_COUNT_MAX)
     scores = node.penalties._scores
     yield Size("scores.peers", len(scores._records), scores.limits.peers_max)
-    debts = node._service._debts
+    debts = node.quotas._budgets._debts
     yield Size("service.peers", len(debts), answer_rate_limit.PEERS_MAX)
     # A peer's debt is the bytes of sync answers recently sent to it. The last answer may exceed the limit by a frame,
     # which costs a rationed validator a multiple.
