@@ -7,9 +7,9 @@ from raclette.engine.events import Received
 from raclette.engine.message import carries_block
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import Swap, do_nothing, mutant
+from raclette.node.consensus import bridge
 from raclette.node.consensus.block_reassembly import Assemblies, Waiting
 from raclette.node.consensus.body_fetcher import BodyFetcher
-from raclette.node.consensus.bridge import Bridge
 from raclette.node.consensus.byte_budgets import ByteBudgets
 from raclette.node.consensus.consensus_intake import ConsensusIntake
 from raclette.node.peers.peer_penalties import PeerPenalties
@@ -50,7 +50,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _bug("R183", "pbft", "RELAY-3", "only the first sender of a block is asked for its transactions", "whole-proposals",
          Swap(Assemblies, "add", _trust_the_first_sender)),
     _bug("R184", "pbft", "RELAY-7", "a bridge relays proposals that its engine has not accepted", "relay-budget",
-         Swap(Bridge, "_is_accepted", lambda self, header: True)),
+         Swap(bridge, "is_accepted", lambda engine, chain, block_hash: True)),
     _bug("R185", "pbft", "RELAY-9", "a bridge relays without a budget", "relay-budget",
          Swap(ByteBudgets, "charge", do_nothing)),
     _bug("R186", "mysticeti", "RELAY-11", "an author makes honest nodes send the same large payments in every round",

@@ -21,11 +21,12 @@ from raclette.chain.mempool import SHORT_ID_BYTES, Mempool
 from raclette.engine.events import Received
 from raclette.engine.message import Message, author_of
 from raclette.gossip.events import Topic
+from raclette.node.consensus.acceptance import accepted_block
 from raclette.node.consensus.block_reassembly import OWNER as ASSEMBLY
 from raclette.node.consensus.block_reassembly import Ask, Assemblies, Ready, Step, Wait, Waiting
 from raclette.node.consensus.bounded_cache import remember
 from raclette.node.consensus.byte_budgets import ByteBudgets, Source
-from raclette.node.consensus.engine_port import EnginePort, accepted_block
+from raclette.node.consensus.engine_port import EnginePort
 from raclette.node.host import Lane
 from raclette.node.outbound import Outbound
 from raclette.node.peers.links import Links

@@ -8,8 +8,9 @@ from collections import OrderedDict
 from raclette.chain.block import BLOCK_BYTES_MAX
 from raclette.chain.chain import Chain
 from raclette.gossip.events import Topic
+from raclette.node.consensus.acceptance import accepted_block, is_accepted
 from raclette.node.consensus.bounded_cache import remember
-from raclette.node.consensus.engine_port import EnginePort, accepted_block
+from raclette.node.consensus.engine_port import EnginePort
 from raclette.node.host import Lane
 from raclette.node.outbound import Outbound
 from raclette.node.wire import GetBlockTransactions, encode_block_transactions, encode_gone
@@ -55,9 +56,9 @@ class BodyServer:
         granted = self._grants.get((peer, block_hash), 0)
         if granted >= GRANTS_PER_BLOCK or peer not in self._port.engine.validators():
             return False
-        header = self._chain.header(block_hash)
-        if header is None and accepted_block(self._port.engine, self._chain, block_hash) is None:
+        if not is_accepted(self._port.engine, self._chain, block_hash):
             return False
+        header = self._chain.header(block_hash)
         # The last final block counts, since the asker may be about to finalise it.
         if header is not None and header.number < self._chain.finalized.number:
             return False

@@ -26,10 +26,11 @@ from raclette.chain.chain import Chain
 from raclette.chain.header import Header
 from raclette.chain.mempool import SHORT_ID_BYTES
 from raclette.engine.message import Message, author_of, carries_block
+from raclette.node.consensus.acceptance import is_accepted
 from raclette.node.consensus.bounded_cache import remember
 from raclette.node.consensus.bridge_routes import BridgeRoutes
 from raclette.node.consensus.byte_budgets import ByteBudgets, Source
-from raclette.node.consensus.engine_port import EnginePort, accepted_block, frame_of
+from raclette.node.consensus.engine_port import EnginePort, frame_of
 from raclette.node.consensus.relayed_votes import REPEAT_AFTER, RelayedHashes, RelayStatus
 from raclette.node.host import Lane
 from raclette.node.outbound import Outbound
@@ -100,7 +101,7 @@ class Bridge:
             return
         header = message.header if carries_block(message) else None
         outgoing = _Outgoing(relayable, header, frame_of(self._port.engine, message, public=False), message.kind, now)
-        if header is None or self._is_accepted(header):
+        if header is None or is_accepted(self._port.engine, self._chain, header.hash):
             self._relay(outgoing)
             return
         early = self._early.setdefault(source, deque(maxlen=EARLY_MAX))
@@ -113,17 +114,13 @@ class Bridge:
         """Relay the early proposals that our engine has accepted by now. Call whenever it has acted."""
         for source, early in list(self._early.items()):
             for outgoing in list(early):
-                if outgoing.header is not None and self._is_accepted(outgoing.header):
+                if outgoing.header is not None and is_accepted(self._port.engine, self._chain, outgoing.header.hash):
                     self._relay(outgoing)
                 elif self._out.now < outgoing.arrived_at + REPEAT_AFTER:  # later, its author's repetition serves
                     continue
                 early.remove(outgoing)
             if not early:
                 del self._early[source]
-
-    def _is_accepted(self, header: Header) -> bool:
-        is_in_chain = self._chain.header(header.hash) is not None
-        return is_in_chain or accepted_block(self._port.engine, self._chain, header.hash) is not None
 
     def _receivers(self, source: Source) -> tuple[bytes, ...]:
         if source.author == self._links.node_id:

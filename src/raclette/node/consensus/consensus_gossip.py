@@ -2,7 +2,7 @@
 
 A *public* message is spread to all nodes by Plumtree, in which a GRAFT requests an announced item. It is a block, or a
 *statement*: a message without a block, such as a vote. Both share the topic BLOCKS. A statement is forwarded only if
-the *engine*, the consensus protocol's state machine, publishes it again. A block is forwarded once the chain has it.
+the *engine*, the consensus protocol's state machine, publishes it again. A block is forwarded if `may_gossip` allows.
 
 A block's id is its hash, which covers neither the list of its transactions nor an attached certificate. So a copy whose
 list or certificate is false must not count as the block (RELAY-5), and a certificate is forwarded only as this node has
@@ -16,6 +16,7 @@ from raclette.chain.chain import Chain
 from raclette.chain.header import Header
 from raclette.engine.message import Message, carries_block, is_closed, with_stored_certificate
 from raclette.gossip.events import Topic
+from raclette.node.consensus.acceptance import may_gossip
 from raclette.node.consensus.bounded_cache import remember
 from raclette.node.consensus.engine_port import EnginePort, frame_of
 from raclette.node.peers.gossip_handler import GossipHandler
@@ -61,9 +62,9 @@ class ConsensusGossip:
     def admits_block(self, peer: bytes, header: Header, *, has_body: bool) -> bool:
         """Return whether a public block may be news. Only a copy with a list of transactions marks it as seen."""
         if not has_body or not self._gossip.fresh(peer, Topic.BLOCKS, (header.hash,)):
-            # A duplicate counts until its block is accepted. That of an orphan does not, since sync is fetching it.
+            # A duplicate counts until its block may be gossiped. That of an orphan does not, since sync is fetching it.
             is_known_orphan = has_body and self._chain.header(header.parent_hash) is None
-            if is_known_orphan or self._is_accepted(header.hash):
+            if is_known_orphan or may_gossip(self._port.engine, self._chain, header.hash):
                 return False
         is_old = header.number + PUBLIC_FRAMES_MAX <= self._chain.head.number
         return not is_old or self._chain.header(header.hash) is None  # a known old block is a replay
@@ -72,13 +73,6 @@ class ConsensusGossip:
         """Mark a block far above the head as seen by gossip; sync will fetch it."""
         if parsed.block_hash:  # empty unless the skipped message was a gossiped block
             self._gossip.fresh(peer, Topic.BLOCKS, (parsed.block_hash,))
-
-    def _is_accepted(self, block_hash: bytes) -> bool:
-        """Return whether the chain has the block, and has finalised its height if blocks need a certificate."""
-        header = self._chain.header(block_hash)
-        if header is None:
-            return False
-        return not self._port.engine.needs_certificate or header.number <= self._chain.finalized.number
 
     # Forwarding
 
@@ -91,7 +85,7 @@ class ConsensusGossip:
         judged, self.judging = self.judging, {}
         for block_hash, (peer, message) in judged.items():
             vouched = with_stored_certificate(message, self._chain.certificate)
-            if vouched is not None and self._is_accepted(block_hash):
+            if vouched is not None and may_gossip(self._port.engine, self._chain, block_hash):
                 self._publish_block(block_hash, vouched, origin=peer)
             else:
                 self.reject(block_hash)

@@ -5,10 +5,8 @@ A *turn* is the node's handling of one input, such as a received frame or a time
 
 from typing import Protocol
 
-from raclette.chain.block import Block
-from raclette.chain.chain import Chain
 from raclette.chain.compact import encode_short_ids
-from raclette.engine.contract import Engine, carried_block
+from raclette.engine.contract import Engine
 from raclette.engine.events import Event
 from raclette.engine.message import Message, carries_block
 from raclette.node.wire import encode_engine
@@ -34,8 +32,3 @@ def frame_of(engine: Engine, message: Message, *, public: bool) -> bytes:
     block = message.block if carries_block(message) else None
     short_ids = None if block is None else encode_short_ids(block.transaction_hashes)
     return encode_engine(engine.encode(message), short_ids, public=public)
-
-
-def accepted_block(engine: Engine, chain: Chain, block_hash: bytes) -> Block | None:
-    """Return a block that the engine has accepted: from the chain, or from its optional method `carried`."""
-    return chain.block(block_hash) or carried_block(engine, block_hash)

@@ -9,7 +9,7 @@ from collections import Counter, defaultdict
 
 from raclette.chain.header import Header
 from raclette.engine.message import author_of, carries_block
-from raclette.node.consensus.engine_port import accepted_block
+from raclette.node.consensus.acceptance import accepted_block
 from raclette.node.host import NewHead, Notice, Parcel
 from raclette.node.node import Node
 from raclette.node.wire import BlockTransactions, ConsensusMessage
