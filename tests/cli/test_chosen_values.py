@@ -136,7 +136,7 @@ def test_every_surface_answers_whatever_a_validator_chose(tmp_path, shell, seed,
             parameters = {name: draw(chance) for name in (*names, *TEXTS)} | {MARKUP: draw(chance, 50)}
             record = proposal(term, parameters, 2)
             signed = approve(record, net.signer(3), int(time.time()), LARGEST // 2)
-            send(Lane.CONSENSUS, liar.node.blocks.frame(signed, public=False))
+            send(Lane.CONSENSUS, liar.node.intake.frame(signed, public=False))
             eventually(honest.node.view.proposals, "the proposal")
         transaction = net._do(honest.host.submit(failing_creation(honest.node.chain.chain_id)))
         eventually(lambda: honest.node.chain.finalized.number, "the transaction's block")

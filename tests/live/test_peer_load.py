@@ -46,7 +46,7 @@ def test_status_names_the_author_of_a_flood_and_not_its_bridge():
         await until(lambda: len(node.links) == 2, "both links")
         await until(lambda: flooder.transport.links() and bridge.transport.links(), "their other ends")
         for number in range(400):
-            frame = liar.blocks.frame(core.own_commit(0, 10**6 + number, bytes(32), core.me), public=False)
+            frame = liar.intake.frame(core.own_commit(0, 10**6 + number, bytes(32), core.me), public=False)
             (flooder, bridge)[number % 2].transport.send((node.node_id,), Lane.CONSENSUS, frame, "commit")
         await until(lambda: host.received["commit"] == 400, "the flood")
         # Let each second of the host's clock repeat that load, scaled so that the flooder takes half a core.

@@ -174,7 +174,7 @@ def test_node_does_not_request_the_parent_of_a_header_without_work() -> None:
     node, peer = net.nodes
     real = SEAL.seal(Header(bytes(32), 9, START_S, difficulty=1 << 20))
     for header, asks in ((replace(real, nonce=bytes(8)), False), (real, True)):
-        frame = peer.blocks.frame(BlockAnnouncement(header), public=True)
+        frame = peer.intake.frame(BlockAnnouncement(header), public=True)
         told = node.handle(Delivered(net.now, peer.node_id, node.gate.open(frame, Ed25519Verifier())))
         assert any(isinstance(effect, Transmit) and effect.kind == "get-headers" for effect in told) is asks
         assert node.penalties.counts() == {"proof-of-work": 1}

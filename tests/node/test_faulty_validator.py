@@ -65,7 +65,7 @@ def far_proposal(cluster, author, model, salt, turn=0):
     node = cluster.node(author)
     core, header = node.engine.inner.core, replace(model.header, number=10**6, timestamp=salt)
     vote = core.own_prepare((10**6 + turn) * 4 + core.me, header.number, header.hash, core.me)
-    return header.hash, node.blocks.frame(PrePrepare.of(vote, header, Block(header, model.transactions)), public=False)
+    return header.hash, node.intake.frame(PrePrepare.of(vote, header, Block(header, model.transactions)), public=False)
 
 
 @pytest.fixture
@@ -91,7 +91,7 @@ def test_two_conflicting_signatures_ban_a_validator():
     for block_hash in (bytes(32), bytes([1]) * 32):
         assert not cluster.seen(Drop)
         vote = liar.engine.inner.core.own_commit(0, 1, block_hash, liar.engine.inner.core.me)
-        cluster.inject(0, LIAR, liar.blocks.frame(vote, public=False))
+        cluster.inject(0, LIAR, liar.intake.frame(vote, public=False))
     assert [drop.peer for drop in cluster.seen(Drop)] == [key(cluster, LIAR)]
 
 
@@ -252,7 +252,7 @@ def test_bridge_relays_a_flood_only_within_its_budget(monkeypatch, kind):
     for turn in range(200):
         where = (10**6 + turn) * 4 + core.me, model.number, model.hash, core.me
         message = core.own_commit(*where) if kind == "commit" else PrePrepare.of(core.own_prepare(*where), model.header)
-        cluster.inject(0, LIAR, liar.blocks.frame(message, public=False))
+        cluster.inject(0, LIAR, liar.intake.frame(message, public=False))
         cluster.run(5)
     allowed = 4 * 1_000 + bridge.BYTES_PER_SECOND
     assert 0.8 * allowed < sum(len(sent.frame) for sent in sent_by(cluster, 0, kind)) <= allowed
@@ -340,7 +340,7 @@ def test_liars_messages_that_a_validator_relays_do_not_keep_its_own_from_being_r
     liar = cluster.node(LIAR)
     for number in range(60):
         vote = liar.engine.inner.core.own_commit(0, 10**6 + number, bytes(32), LIAR)
-        cluster.inject(0, LIAR, liar.blocks.frame(vote, public=False))
+        cluster.inject(0, LIAR, liar.intake.frame(vote, public=False))
     cluster.run(10)
     assert len(sent_by(cluster, 0, "commit")) == 50
     started = cluster.now

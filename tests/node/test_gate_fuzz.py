@@ -76,7 +76,7 @@ def miner(seals: EverySealHolds | NoSealHolds) -> Node:
 def mined(node: Node, number: int = 1) -> bytes:
     """The frame of a block that `node` could have mined."""
     block = node.chain.build(node.chain.head, Draft(START // SECOND + number, bytes(20), 1 << 20))
-    return node.blocks.frame(BlockAnnouncement(block.header, block), public=True)
+    return node.intake.frame(BlockAnnouncement(block.header, block), public=True)
 
 
 @cache

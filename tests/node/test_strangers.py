@@ -288,7 +288,7 @@ def test_an_old_block_repeated_by_a_stranger_does_not_go_round_again() -> None:
     for number in range(1, PUBLIC_FRAMES_MAX + 2):
         head = node.chain.head
         block = node.chain.build(head, Draft(START // SECOND + number, bytes(20), 1 << 20))
-        frames.append(node.blocks.frame(BlockAnnouncement(block.header, block), public=True))
+        frames.append(node.intake.frame(BlockAnnouncement(block.header, block), public=True))
         relayed += relay(node, START + number * SECOND, peers[0], frames[-1])
         assert node.chain.head == block.header
     assert relayed == PUBLIC_FRAMES_MAX + 1
@@ -305,7 +305,7 @@ def test_a_mined_block_with_a_false_list_or_none_does_not_hide_the_true_one(has_
     for peer in (liar, honest):
         node.handle(host.Connected(START, peer))
     block = other.chain.build(other.chain.genesis, Draft(START // SECOND + 1, bytes(20), 1 << 20))
-    true = other.blocks.frame(BlockAnnouncement(block.header, block), public=True)
+    true = other.intake.frame(BlockAnnouncement(block.header, block), public=True)
     false = Frame.FromString(true)
     if has_list:
         false.public_message.body.short_ids = bytes(SHORT_ID_BYTES)

@@ -105,7 +105,7 @@ def test_only_the_liar_can_be_named(act, named, monkeypatch):
     for tenth in range(20, 700):
         world.run_until(tenth * SECOND // 10)
         for _ in range(10 * (act == "replays another's vote")):
-            witness.blocks.received(world.hosts[0].node_id, vote)
+            witness.intake.received(world.hosts[0].node_id, vote)
         seen.update(named_by(world, 2))
     assert sorted(seen) == named
 

@@ -57,17 +57,17 @@ def test_frames_ignore_frame_without_engine_message(frame: bytes) -> None:
 
 def test_a_proposal_is_read_with_its_block_or_not_at_all() -> None:
     head = node().chain.head
-    frame = node().blocks.frame(proposal(head), public=False)
+    frame = node().intake.frame(proposal(head), public=False)
     whole = frames().open(frame)
     assert isinstance(whole, PrePrepare)
     assert whole.block == node().chain.block(head.hash) is not None
-    unknown = node().blocks.frame(proposal(replace(head, timestamp=head.timestamp + 1)), public=False)
+    unknown = node().intake.frame(proposal(replace(head, timestamp=head.timestamp + 1)), public=False)
     assert frames().open(unknown) is None
 
 
 def test_frames_open_gossip_only_of_requested_types() -> None:
     vote = core().own_prepare(0, 1, bytes(32), 0)
-    frame = node().blocks.frame(vote, public=True)
+    frame = node().intake.frame(vote, public=True)
     assert frames().open(frame) is None
     assert frames(Prepare).open(frame) == vote
 

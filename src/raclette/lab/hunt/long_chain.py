@@ -249,7 +249,7 @@ def _send_about_old_blocks(simulation: Simulation, shared: SharedChain, random: 
             second.chain, parameters, signer, make_seal(seed), second.chain.canonical(number)
         ):
             # The frame is marked as gossip (`public`) or as direct. The receiver's `gate` decodes and verifies it.
-            parcel = first.gate.open(second.blocks.frame(message, public=random.chance(1, 2)), world.verifier)
+            parcel = first.gate.open(second.intake.frame(message, public=random.chance(1, 2)), world.verifier)
             receiver.handle((Delivered, (sender.node_id, parcel)))  # a host takes (event class, fields)
 
 

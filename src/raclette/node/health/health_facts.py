@@ -113,7 +113,7 @@ def facts_of(node: Node) -> Facts:
         signs=node.signs,  # whether it would sign if it had a seat
         is_active=node.config.active,
         silent=silent,
-        abstainers=node.blocks.turnout.abstainers(),
+        abstainers=node.intake.turnout.abstainers(),
         term=None if term is None else term.number,
         role=role,
         code=salt and Code.of(salt, me).text,  # the renewal's code; "" if none is needed

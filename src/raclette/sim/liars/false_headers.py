@@ -70,7 +70,7 @@ class FalseHeaders(Liar):
             self.node.chain.check(block)  # stores the block, so that the node can serve its body
         except PeerFault:
             return next_search
-        frame = self.node.blocks.frame(BlockAnnouncement(block.header, block), public=True)
+        frame = self.node.intake.frame(BlockAnnouncement(block.header, block), public=True)
         return (Transmit(tuple(self.node.links.all()), Lane.BLOCKS, frame, BlockAnnouncement.kind), *next_search)
 
 

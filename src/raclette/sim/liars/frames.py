@@ -106,7 +106,7 @@ class Frames:
     def wrap(self, peers: Sequence[bytes], message: Message) -> Transmit:
         """Encode a message for `peers`. A protocol that gossips its votes uses the traffic class (lane) of blocks."""
         gossiped = self.adversary.GOSSIPED
-        frame = self.node.blocks.frame(self.bare.enveloped(message), public=isinstance(message, gossiped))
+        frame = self.node.intake.frame(self.bare.enveloped(message), public=isinstance(message, gossiped))
         return Transmit(tuple(peers), Lane.BLOCKS if gossiped else Lane.CONSENSUS, frame, message.kind)
 
     def forge(self, *, refused: bool) -> tuple[str, Transmit] | None:
