@@ -19,7 +19,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from cryptography.hazmat.primitives.asymmetric.ec import ECDSA
 from cryptography.hazmat.primitives.hashes import SHA256
@@ -39,6 +39,7 @@ from raclette.live.host import HostSettings, LiveHost, stop_and_flush
 from raclette.live.indexing import Indexing
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.logs import Logger
+from raclette.live.metrics import MetricsServer, make_registry
 from raclette.live.open_database import open_database, read_genesis
 from raclette.live.resets import follow_resets
 from raclette.live.sealing import SearcherFactory
@@ -71,9 +72,6 @@ from raclette.store.contract import Store
 from raclette.store.rocks import RocksStore
 from raclette.system.processes import CAN_PASS_SOCKETS
 from raclette.system.usage import usable_cores
-
-if TYPE_CHECKING:
-    from raclette.live.metrics import MetricsServer
 
 _log = Logger("process")
 
@@ -330,8 +328,6 @@ async def prepare_process(
             host.faucet = Faucet(host, key, GrantBook(store), config.faucet.limits())
         metrics = None
         if config.metrics.listen:
-            from raclette.live.metrics import MetricsServer, make_registry
-
             metrics = MetricsServer.of(make_registry(host, transport, node.view), host)
             cleanup.push_async_callback(metrics.stop)
         indexing = Indexing(host)  # the background work for `host.index`, if there is one
@@ -453,8 +449,6 @@ async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
         )
         transport.admission = tracker_admission(database.genesis, {*map(parse_node_id, config.network.allow)})
         host = TrackerHost(machine, transport, store)
-        from raclette.live.metrics import MetricsServer
-
         metrics = MetricsServer.of_tracker(host, transport)
         try:
             await host.start()
