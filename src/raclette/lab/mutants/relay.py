@@ -16,6 +16,7 @@ from raclette.node.peers.peer_penalties import PeerPenalties
 from raclette.node.peers.quotas import PeerQuotas
 from raclette.node.peers.time_shares import TimeShares
 from raclette.node.wire import ConsensusMessage
+from raclette.protocols.mysticeti.availability import Availability
 from raclette.protocols.pbft.tenure import Tenure
 
 _received, _add = ConsensusIntake.received, Assemblies.add
@@ -54,7 +55,9 @@ MUTANTS: tuple[Mutant, ...] = (
     _bug("R185", "pbft", "RELAY-9", "a bridge relays without a budget", "relay-budget",
          Swap(ByteBudgets, "charge", do_nothing)),
     _bug("R186", "mysticeti", "RELAY-11", "an author makes honest nodes send the same large payments in every round",
-         "relay-budget", Swap(ByteBudgets, "charge", do_nothing), Swap(BodyFetcher, "keep_included", do_nothing)),
+         "relay-budget", Swap(ByteBudgets, "charge", do_nothing), Swap(BodyFetcher, "keep_included", do_nothing),
+         # MYS-25 would keep these payments from being relayed at all.
+         Swap(Availability, "_is_all_light", lambda self: True)),
     _bug("R187", "pbft", "RELAY-12", "a peer's frames are not charged to its share of time", "time-shares",
          Swap(TimeShares, "charge", do_nothing)),
     _bug("R188", "pbft", "PBFT-80", "a primary that omits payments keeps the lead", "inclusion",

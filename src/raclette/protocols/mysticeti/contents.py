@@ -22,13 +22,12 @@ ROUNDS_PER_TURN = 8
 def parents(core: MysticetiEngine, previous_round: int) -> tuple[Ref, ...]:
     """Return the references for a vertex of round `previous_round + 1`, at most one per author and round.
 
-    The references are the vertices of `previous_round`, and older vertices to which nothing refers yet.
+    The references are the vertices of `previous_round`, and older vertices to which nothing refers yet. Both leave out
+    vertices that peers would have to fetch from us at length (MYS-25).
     """
-    # `eligible_parents` gives each author's first vertex of the round. In round 1 it leaves out future-dated ones if it
-    # can.
     by_round_and_author = {(previous_round, ref.author): ref for ref in core.pace.eligible_parents(previous_round)}
-    for ref in core.unreferenced:
-        if ref.round < previous_round and len(by_round_and_author) < PARENTS_MAX:
+    for ref in core.availability.late_parents(ref for ref in core.unreferenced if ref.round < previous_round):
+        if len(by_round_and_author) < PARENTS_MAX:
             by_round_and_author.setdefault((ref.round, ref.author), ref)
     return tuple(by_round_and_author[key] for key in sorted(by_round_and_author))
 

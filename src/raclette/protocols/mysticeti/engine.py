@@ -50,6 +50,7 @@ from raclette.protocols.kit.finality import DecodedCertificate
 from raclette.protocols.kit.messaging import WINDOW
 from raclette.protocols.mysticeti import contents
 from raclette.protocols.mysticeti.arrivals import Arrivals
+from raclette.protocols.mysticeti.availability import Availability
 from raclette.protocols.mysticeti.committer import Committer
 from raclette.protocols.mysticeti.dates import Dates
 from raclette.protocols.mysticeti.graph import Graph
@@ -105,11 +106,13 @@ class MysticetiEngine(Replica):
         self.quorum_round = self.highest_own_round = 0
         super().__init__(setup, parse_parameters(Parameters, setup.parameters))
         # `committer` decides the slots, and `order` turns them into blocks. `pace` says when to propose, `dates`
-        # whether our vertex may hold transactions, and `vertex_requests` requests missing vertices.
+        # whether our vertex may hold transactions, and `availability` to which vertices it may refer.
+        # `vertex_requests` requests missing vertices.
         self.committer = Committer(self.graph, self.committee, self.leaders)
         self.order = Order(self, self.graph, self.committer, self.parameters.depth, self._last_certified())
         self.pace = Pace(self)
         self.dates = Dates(self)
+        self.availability = Availability(self)
         self.vertex_requests = VertexRequests(self)
         # The quorum of SEALs for the highest block that this replica has not reached.
         self._unreached_quorum: Quorum[Seal] | None = None
@@ -176,6 +179,7 @@ class MysticetiEngine(Replica):
     def on_vertex(self, vertex: Vertex) -> None:
         """Validate a vertex and add it to the graph once its parents are present (MYS-13)."""
         ref = self._ref(vertex)
+        self.availability.received(ref, self.teller)
         first = self.heard(Vertex, vertex.round).get(ref.author, vertex)
         equivocates = first.claim.digest != vertex.claim.digest
         # An author's second vertex of a round is accepted only if other vertices or final blocks depend on it.
@@ -235,6 +239,7 @@ class MysticetiEngine(Replica):
                 self.persist(VERTEX + new_ref.digest, rlp.encode([self.codec.encode(new_vertex), body]))
             if new_ref.round <= self.graph.horizon:
                 continue
+            self.availability.added(new_ref, new_vertex)
             self.unreferenced[new_ref] = None
             for parent in new_vertex.parents:
                 self.unreferenced.pop(parent, None)
@@ -270,7 +275,7 @@ class MysticetiEngine(Replica):
             if self._recent_sends[peer] >= HANDED_MAX:
                 break
             resend_at, backoff = sent.get(wanted, (self.now, repeat_ns))
-            if self.now < resend_at:
+            if self.now < resend_at or not self.availability.may_answer(want, wanted):
                 continue
             in_flight.discard(wanted)
             # Passing `peer` also adds the ancestors from before `since` that the peer seems to lack.
@@ -422,6 +427,7 @@ class MysticetiEngine(Replica):
         self.committer.forget()
         self.unreferenced = {ref: None for ref in self.unreferenced if ref.round > horizon}
         self.vertex_requests.forget(horizon)
+        self.availability.forget(horizon)
         for vertex in unblocked:
             self._admit(vertex)
 

@@ -100,27 +100,34 @@ class Pace:
         is_round_decided = decided.rank + 1 >= len(core.leaders(decided.round))
         first_undecided_round = decided.round + 1 if is_round_decided else decided.round
         # Catching up starts at the first undecided slot's certifying round (r + 2), not at its voting round (r + 1); or
-        # at `parent_round`, if that is earlier and we lead it.
+        # at `parent_round`, if that is earlier and we lead it, or if its available vertices need ours for a quorum.
         needed = first_undecided_round + WAVE
-        if core.me in core.leaders(parent_round):
-            needed = min(needed, parent_round)
+        skips_parent_round = last_proposed < parent_round < needed
+        if skips_parent_round and (
+            core.me in core.leaders(parent_round) or core.availability.lacks_quorum(parent_round)
+        ):
+            needed = parent_round
         current_round = parent_round + 1
         # Skip the rounds below `needed`, and then propose in every round up to the current one.
         return min(current_round, max(last_proposed + 1, needed))
 
     def allows(self, round: int) -> bool:
-        """Return whether a vertex for `round` may be sent now. Rounds that have a quorum already need no waiting."""
+        """Return whether a vertex for `round` may be sent now. A round that has a quorum waits for no leader."""
         core, parent_round = self._core, self._core.quorum_round
         if not self._is_within_rate_limit(round):
             return False
-        if round <= parent_round or not self._awaits_vertices(parent_round):
-            return True
+        parent_authors = {ref.author for ref in core.availability.parents(round - 1)}
+        is_any_withheld = len(parent_authors) < len(core.graph.authors(round - 1))
+        # MYS-27: `availability` has timers of its own for the wait for a quorum of parents.
+        lacks_parents = is_any_withheld and core.committee.weigh(parent_authors) < core.committee.quorum
+        if round <= parent_round or not self._awaits_vertices(parent_round, parent_authors):
+            return not lacks_parents
         # This timer starts only once the rate limit has passed, so the two waits add up.
         timed_out = core.over("leaders", parent_round, self._leader_timeout_ms(parent_round))
         # MYS-19: even after the timeout, wait for a quorum without the future-dated vertex, or for our clock to catch
         # up. With f = 0, a quorum may need that very vertex, so the timeout ends the wait.
         tolerates_faults = core.committee.faults > 0
-        return timed_out and not (tolerates_faults and self._is_misdated(parent_round))
+        return timed_out and not lacks_parents and not (tolerates_faults and self._is_misdated(parent_round))
 
     def _is_within_rate_limit(self, round: int) -> bool:
         """Return whether another vertex keeps us within BURST vertices per `pace_ms`.
@@ -135,10 +142,12 @@ class Pace:
         remaining_ns = self.proposal_times[0] + core.parameters.pace_ms * MILLISECOND - core.now
         return remaining_ns <= 0 or core.over("pace", round, -(-remaining_ns // MILLISECOND))  # rounded up
 
-    def _awaits_vertices(self, parent_round: int) -> bool:
-        """Return whether the round lacks a leader, votes for the previous leaders (MYS-18), or a timely quorum."""
+    def _awaits_vertices(self, parent_round: int, authors: set[int]) -> bool:
+        """Return whether the round lacks a leader, votes for the previous leaders (MYS-18), or a timely quorum.
+
+        `authors` are those of the round's vertices to which we may refer.
+        """
         core = self._core
-        authors = core.graph.authors(parent_round)
         # Round 0 has no vertices, so round 1 waits for none.
         return parent_round > 0 and (
             any(leader not in authors for leader in core.leaders(parent_round))
@@ -161,13 +170,12 @@ class Pace:
         return self._core.parameters.patience_ms * (1 + undecided_rounds // ROUNDS_PER_TIMEOUT_STEP)
 
     def eligible_parents(self, parent_round: int) -> list[Ref]:
-        """Return the vertices of a round to which our next vertex should refer: the first of each author.
+        """Return the vertices of a round to which our next vertex should refer: one for each author (MYS-25).
 
         In round 1, future-dated vertices are left out if the others still form a quorum (MYS-19).
         """
         committee = self._core.committee
-        # `authors` maps each author to its vertices in the round; only an equivocator has several.
-        first_refs = [refs[0] for refs in self._core.graph.authors(parent_round).values()]
+        first_refs = self._core.availability.parents(parent_round)
         if parent_round > 1:
             return first_refs
         timely = [ref for ref in first_refs if not self._is_future_dated(ref)]
