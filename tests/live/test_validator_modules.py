@@ -24,7 +24,6 @@ LISTED = set(FILES)
 ON_USE = (
     "cli/sample_network.py",
     "deploy/network_folders.py",
-    "node/consensus/time_bounds.py",
     "deploy/windows_limits.py",
     "explorer/",
     "live/faucet/",

@@ -1,4 +1,4 @@
-"""Tests of a `pbft` primary's tenure on whole nodes (PBFT-80 to PBFT-84)."""
+"""Tests of a `pbft` primary's tenure on whole nodes (PBFT-80 to PBFT-85)."""
 
 from dataclasses import replace
 from itertools import count
@@ -13,6 +13,7 @@ from raclette.engine.events import Received
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
 from raclette.protocols.pbft.messages import NewView, Status
+from raclette.sim.config import with_defaults
 
 TENURE_S = 20
 TIMEOUT_MS = 2_000
@@ -27,7 +28,7 @@ class Network(Cluster):
         self._nonces = count()
 
     def payment(self, account: int, nonce: int) -> bytes:
-        fee = 100 * max(1, self.node(0).chain.genesis.base_fee)
+        fee = 100 * max(1, self.node(len(self.nodes) - 1).chain.genesis.base_fee)
         chain_id = self.genesis.chain_id
         return sign_transfer(sample_key(account), chain_id=chain_id, nonce=nonce, to=bytes(20), value=1, fee=fee)
 
@@ -146,6 +147,51 @@ def test_new_view_is_repeated_by_three_replicas_and_by_more_while_it_is_still_mi
     assert repeaters(1) == [6, 7, 8]
     assert repeaters(2) == [0, 1, 6, 7, 8, 9]
     assert len(repeaters(3)) == 9
+
+
+@pytest.mark.slow
+def test_single_view_change_does_not_end_a_view_without_a_block() -> None:
+    network = Network()
+    network.start().run(2 * TENURE_S * 1_000)
+    liar = network.node(3).engine.inner.core
+    change = liar.own_view_change(10**9, None, None, liar.me)
+    for index in range(3):
+        network.node(index).engine.inner.handle(Received(network.now, network.signers[3].public_key, change))
+    assert network.states("view") == {0}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("replicas", "tenure_ms", "doublings"), [(7, 20_000, 0), (10, 20_000, 0), (7, 0, 2)])
+def test_failures_of_f_primaries_double_no_timeout_under_a_tenure(replicas, tenure_ms, doublings) -> None:
+    faults = (replicas - 1) // 3
+    network = Network(replicas, tenure_ms=tenure_ms)
+    network.start(*range(faults, replicas))
+    network.submit(faults, network.payment(0, 0))
+    timeouts = set()
+    while not network.node(faults).chain.finalized.number:
+        network.run(1)
+        timeouts |= network.states("view_timeout_ms", faults)
+    assert max(timeouts) == TIMEOUT_MS << doublings
+
+
+@pytest.mark.slow
+def test_timeout_doubles_once_more_than_f_primaries_have_failed() -> None:
+    network = Network()
+    network.keep = lambda sender, receiver, sent: sent.kind != "pre-prepare"
+    network.start()
+    network.submit(0, network.payment(0, 0))
+    network.run(2 * TIMEOUT_MS + 1_000)
+    assert network.states("view") == {2}
+    assert network.states("view_timeout_ms") == {2 * TIMEOUT_MS}
+
+
+@pytest.mark.parametrize("members", [4, 22, 101])
+@pytest.mark.parametrize("block_interval_s", [2, 10, 600])
+def test_day_of_hybrid_holds_four_tenures(members: int, block_interval_s: int) -> None:
+    parameters = with_defaults("hybrid", {"election_interval": 24, "block_interval_s": block_interval_s})
+    tenure_ms = find_protocol("hybrid").declared.tenure_ms(parameters, members)
+    unlimited_ms = find_protocol("pbft").declared.tenure_ms(with_defaults("pbft", {}), members)
+    assert tenure_ms == pytest.approx(min(unlimited_ms, 24 * block_interval_s * 1_000 // 4), rel=0.01)
 
 
 @pytest.mark.parametrize("protocol", ["pbft", "hybrid"])

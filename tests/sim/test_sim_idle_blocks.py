@@ -89,7 +89,8 @@ def times(simulation: Simulation) -> list[int]:
 
 @pytest.mark.parametrize("protocol", ["pbft", "simplex", "hybrid", "senate"])
 def test_idle_blocks_follow_the_interval_without_leader_changes(protocol: str) -> None:
-    calm = network(protocol, seconds=11, parameters=every(2))
+    # The short days of this `hybrid` would end a tenure within the run.
+    calm = network(protocol, seconds=11, parameters=every(2, **({"tenure_ms": 0} if protocol == "hybrid" else {})))
     report = calm.run()
     assert times(calm) == ([2, 4, 7, 9] if protocol == "senate" else [2, 4, 6, 8, 10])
     assert not {"view-change", "timeout"} & report.messages.keys()

@@ -22,8 +22,8 @@ class Message(Protocol):
     """An immutable consensus message. `kind` names it in statistics, logs and diagrams ("pre-prepare").
 
     A message with a single author also has a `sender`, and its first claim is that node's (`author_of`). A
-    message may set `counts_as_vote`, `only_decides_block` and `proposes` as `ClassVar[bool]`, to override the functions
-    of those names below. `place_of` names the attributes that give its view, height and block.
+    message may set `counts_as_vote`, `is_deciding_vote`, `only_decides_block` and `proposes` as `ClassVar[bool]`, to
+    override the functions of those names below. `place_of` names the attributes that give its view, height and block.
     """
 
     kind: ClassVar[str]
@@ -71,6 +71,14 @@ def author_of(message: Message) -> bytes | None:
 def counts_as_vote(message: Message) -> bool:
     """Return whether sending the message counts as a vote in health checks and metrics."""
     return getattr(message, "counts_as_vote", message.kind in VOTE_KINDS)
+
+
+def is_deciding_vote(message: Message) -> bool:
+    """Return whether the message is a vote that finality needs; by default, each vote without a block.
+
+    A validator that sends none counts as abstaining. So a vote that only prepares a later one declares False.
+    """
+    return getattr(message, "is_deciding_vote", counts_as_vote(message) and not carries_block(message))
 
 
 def only_decides_block(message: Message) -> bool:

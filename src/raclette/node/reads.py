@@ -21,6 +21,7 @@ from raclette.chain.state_snapshots import FrozenState, PastState
 from raclette.engine.contract import optional_members, time_of_day
 from raclette.ledgers import cautions_of
 from raclette.node.block_reads import BlockReads
+from raclette.node.consensus.time_bounds import skippable_phase
 from raclette.node.health.condition_rules import BEHIND_BLOCKS
 from raclette.node.health.conditions import Facts
 from raclette.node.health.health_facts import credible_height, evidence_of, facts_of
@@ -243,8 +244,6 @@ class NodeReads(BlockReads):
 
     def _skippable(self) -> dict[str, int | None]:
         """Return the longest phase that Byzantine leaders can skip, by unit."""
-        from raclette.node.consensus.time_bounds import skippable_phase
-
         node = self._node
         return skippable_phase(
             node.config.genesis.protocol, self._protocol_parameters(), node.engine, node.chain.ledger

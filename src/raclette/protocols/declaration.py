@@ -91,6 +91,9 @@ class Declaration:
             within the claim. `chosen` are the parameters that are already set.
         leader_timeout: (name of a parameter in ms, factor): ("delta_ms", 3) says that a silent leader is replaced after
             3 * delta_ms. None means the first parameter ending in "timeout_ms" or "patience_ms", with the factor 1.
+        tenure_ms: `tenure_ms(parameters, validators)` returns for how many ms a leader that keeps making blocks stays
+            in office; None if it stays until it fails. The default, 0, means that the leader changes with each block.
+            Commands derive from it how long faulty leaders can hold back the chain's time.
         effort: (seconds, exponent), by which `raclette lab compare` estimates its CPU time for n replicas as
             proportional to about seconds * (n / 10) ** exponent.
         explanation: A paragraph for the explorer on how blocks are decided, for readers who are new to consensus.
@@ -144,6 +147,7 @@ class Declaration:
     no_timeouts: Values = field(default_factory=dict)
     fit: Callable[[int, Values], Values] = lambda nodes, chosen: {}
     leader_timeout: tuple[str, int] | None = None
+    tenure_ms: Callable[[Values, int], int | None] = lambda parameters, validators: 0
     effort: tuple[float, int] = (1.0, 2)
 
     # Texts and functions with which the explorer and commands show who proposed and signed a block.

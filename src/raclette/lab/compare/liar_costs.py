@@ -21,8 +21,7 @@ from raclette.lab.tolerance import too_many
 from raclette.lab.workers import Died, WorkerDied
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
-from raclette.protocols import PROTOCOLS
-from raclette.protocols.pbft.tenure import TIMEOUTS_MIN, scaled_tenure_ms
+from raclette.protocols import PROTOCOLS, find_protocol
 from raclette.sim import measures
 from raclette.sim.censored_waits import Waits
 from raclette.sim.config import with_defaults
@@ -142,9 +141,8 @@ def _applies(kind: LiarKind, protocol: str, ledger: str) -> bool:
 
 def rotation_s(protocol: str, parameters: Mapping[str, Any], nodes: int) -> int:
     """Return the seconds in which each validator leads once, if each uses up its tenure or else its timeout."""
-    turn_ms = timeout_of(protocol, parameters)[0] or 0
-    if tenure_ms := with_defaults(protocol, parameters).get("tenure_ms"):
-        turn_ms = max(scaled_tenure_ms(tenure_ms, nodes), TIMEOUTS_MIN * turn_ms)
+    tenure_ms = find_protocol(protocol).declared.tenure_ms(with_defaults(protocol, parameters), nodes)
+    turn_ms = tenure_ms or timeout_of(protocol, parameters)[0] or 0
     return ceil(nodes * turn_ms / 1_000)
 
 

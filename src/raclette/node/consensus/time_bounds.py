@@ -2,7 +2,7 @@
 
 A leader may date a block like its parent, or as far ahead as the others tolerate. So f of them in a row can hold the
 chain's time before a deadline, and then jump past the next one. A lower bound on timestamps would prevent that, but
-would let one wrong clock halt the chain. Only commands use these bounds, so a validator need not load this module.
+would let one wrong clock halt the chain.
 """
 
 import math
@@ -14,7 +14,6 @@ from raclette.engine.contract import Engine
 from raclette.node.consensus.idle import CLOCK_GRACE_S, REQUESTS_BEFORE_SUSPICION
 from raclette.protocols import find_protocol
 from raclette.protocols.parameters import parse_parameters
-from raclette.protocols.pbft.tenure import TIMEOUTS_MIN, scaled_tenure_ms
 from raclette.protocols.terms import TermsEngine
 
 # A timeout doubles with each failed leader. The default caps of all protocols are below this multiple.
@@ -42,16 +41,12 @@ def skippable_phase(protocol_name: str, values: Mapping[str, Any], engine: Engin
     name, factor = protocol.leader_timeout
     if not faults or not name:  # without a leader to time out, miners set the time
         return Skippable(0, 0)
-    timeout_s, tenure_s = factor * parameters[name] / 1_000, 0.0
-    # A protocol with an `inner` one only passes its tenure on.
-    ordering = parameters.get("inner", protocol_name)
-    if has_tenure := "tenure_ms" in parameters and "tenure_ms" in find_protocol(ordering).parameters.model_fields:
-        if not parameters["tenure_ms"]:
-            return Skippable(None, None)
-        tenure_s = max(scaled_tenure_ms(parameters["tenure_ms"], validators) / 1_000, TIMEOUTS_MIN * timeout_s)
+    if (tenure_ms := protocol.declared.tenure_ms(parameters, validators)) is None:
+        return Skippable(None, None)
+    timeout_s, tenure_s = factor * parameters[name] / 1_000, tenure_ms / 1_000
     # Each leader can use up its tenure, the patience with an idle leader, and the timeouts of its view and the next.
     held_s = max(CLOCK_GRACE_S, faults * tenure_s) + faults * REQUESTS_BEFORE_SUSPICION * poll_seconds
     held_s += sum(timeout_s * min(2 ** (turn + 1), _GROWTH_MAX) for turn in range(faults))
     ahead_s = parameters.get("clock_drift_s", parameters.get("future_limit_s", 0))
     # Within a tenure, a primary makes as many blocks as it likes.
-    return Skippable(math.ceil(held_s + ahead_s), None if has_tenure else faults)
+    return Skippable(math.ceil(held_s + ahead_s), None if tenure_ms else faults)

@@ -8,7 +8,7 @@ voted for new blocks. Thus no poll ends on an idle or halted chain, or while vot
 from collections import Counter, defaultdict
 
 from raclette.chain.chain import Chain
-from raclette.engine.message import Message, carries_block, counts_as_vote
+from raclette.engine.message import Message, is_deciding_vote, place_of, unwrapped
 from raclette.node.consensus.engine_port import EnginePort
 from raclette.node.peers.links import Links
 from raclette.primitives.units import SECOND
@@ -46,12 +46,9 @@ class Turnout:
         if now - self._sampled_since >= _POLL_NS:
             self._sampled_since = now
             self._count_samples(engine)
-        is_vote = counts_as_vote(message) and message.kind != "prepare"  # PREPAREs alone finalise nothing
-        if is_vote and len(self._samples[author]) < _SAMPLES_MAX and not carries_block(message):
-            # After term 0, a message is in an envelope.
-            block_hash = getattr(getattr(message, "inner", message), "block_hash", None)
-            if isinstance(block_hash, bytes):
-                self._samples[author].append(block_hash)
+        vote, _ = unwrapped(message)
+        if len(self._samples[author]) < _SAMPLES_MAX and is_deciding_vote(vote) and (block := place_of(vote).block):
+            self._samples[author].append(block)
 
     def abstainers(self) -> tuple[bytes, ...]:
         """Return the linked validators that have missed `MISSED_SECONDS` and not voted since, in order of their ids."""

@@ -8,6 +8,7 @@ from raclette.protocols.declaration import Declaration, proposer_in_extra_data
 from raclette.protocols.hybrid.claim import CLAIM, LENIENT_CHECK, fit_committee
 from raclette.protocols.hybrid.day import day_of
 from raclette.protocols.hybrid.engine import HybridEngine, make_engine
+from raclette.protocols.hybrid.inner_timing import declared_tenure_ms
 from raclette.protocols.hybrid.parameters import DEFAULT_INNER, Parameters
 from raclette.protocols.hybrid.report import read_rotation
 
@@ -25,6 +26,7 @@ DECLARATION = Declaration(
     lenient_check=LENIENT_CHECK,
     claim=CLAIM,
     fit=fit_committee,
+    tenure_ms=declared_tenure_ms,
     # For display: who proposed a block, the latest committees, and the day that ordered a block.
     proposer=proposer_in_extra_data,
     rotation=read_rotation,

@@ -25,11 +25,6 @@ class Core(EngineCore):
         self.setup = setup
         self.parameters = parameters
         self.inner = find_protocol(parameters.inner)
-        # A pair: the name of the timeout parameter, and the multiple of it after which a silent leader is replaced.
-        timeout = self.inner.declared.leader_timeout
-        assert timeout is not None, "an inner protocol declares its timeout"
-        # Name of the inner protocol's leader timeout. Its parameters are this name plus "_ms" and plus "_cap_ms".
-        self.inner_timeout = timeout[0].removesuffix("_ms")
         self.me = self.node_id
         # Peer -> (the second of its last request, its requests in that second).
         self._request_counts: dict[bytes, tuple[int, int]] = {}

@@ -45,6 +45,7 @@ from raclette.primitives.hashing import HASH_BYTES
 from raclette.protocols.hybrid.committee_schedule import Day
 from raclette.protocols.hybrid.core import Core
 from raclette.protocols.hybrid.evidence import encode_inner
+from raclette.protocols.hybrid.inner_timing import inner_timing
 from raclette.protocols.hybrid.messages import wrap
 from raclette.protocols.hybrid.snail_chain import SnailChain
 
@@ -285,9 +286,6 @@ class DayRun:
 
     def _make_engine(self) -> Engine:
         parameters = self._core.parameters
-        # Each inner protocol has its own name for the leader timeout, which grows from `…_ms` up to `…_cap_ms`.
-        timeout_name = self._core.inner_timeout
-        has_tenure = "tenure_ms" in self._core.inner.parameters.model_fields
         return self._core.inner.make(
             self._core.setup._replace(
                 parameters={
@@ -296,10 +294,8 @@ class DayRun:
                     # HYB-30: interleave the leaders, or an offline member would cost a timeout for each of its seats
                     # (votes) in a row. Chains without an election interval keep consecutive turns.
                     "alternate": parameters.election_interval > 0,
-                    f"{timeout_name}_ms": parameters.timeout_ms,
-                    f"{timeout_name}_cap_ms": max(30_000, parameters.timeout_ms),
                     "clock_drift_s": parameters.future_limit_s,  # how far ahead of our clock a block may be dated
-                    **({"tenure_ms": parameters.tenure_ms} if has_tenure else {}),
+                    **inner_timing(dict(parameters), len(self.day.members)),
                 },
                 chain=self._view,
                 records={key: value for key, value in self._records.items() if key != CERTIFIED},

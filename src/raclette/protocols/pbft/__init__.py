@@ -8,6 +8,7 @@ from raclette.engine.contract import Engine, EngineSetup
 from raclette.protocols.declaration import Declaration, less_than_a_third, proposer_in_extra_data
 from raclette.protocols.pbft.engine import PbftEngine
 from raclette.protocols.pbft.parameters import Parameters
+from raclette.protocols.pbft.tenure import declared_tenure_ms
 
 
 def make_engine(setup: EngineSetup) -> Engine:
@@ -25,6 +26,7 @@ DECLARATION = Declaration(
     proposer=proposer_in_extra_data,
     # A silent leader is replaced after one times this parameter.
     leader_timeout=("view_timeout_ms", 1),
+    tenure_ms=declared_tenure_ms,
     # Parameter overrides for the conformance tests (`exam`), for `raclette lab explore`, which needs very short logs
     # (`explore`), and for benchmarks (`no_timeouts`).
     exam=[{"checkpoint_interval": 4, "window": 16}],

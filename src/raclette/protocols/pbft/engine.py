@@ -144,7 +144,7 @@ class PbftEngine(DecidingEngine):
         if not core.active:
             self.view_changing.try_new_view()
         self.ordering.advance()  # accepts proposals, sends votes and finalises blocks, as far as the log allows
-        if core.progressed and self.tenure.is_over():
+        if core.progressed and self._has_tenure_ended():
             # PBFT-80: all replicas see a block become final at about the same time, so they leave together.
             self._hand_over()
         leads = core.is_primary
@@ -221,10 +221,18 @@ class PbftEngine(DecidingEngine):
         # PBFT-83: if this made us follow f+1 others, they have timed out, unless the primary has just delivered.
         core.gave_up = core.gave_up and not self.tenure.has_recent_final()
 
+    def _has_tenure_ended(self) -> bool:
+        """Return whether a final block ends the view. A VIEW-CHANGE may have overtaken its first block (PBFT-81)."""
+        core = self.core
+        if self.tenure.is_over():
+            return True
+        return self.tenure.is_nearly_over() and any(change.view > core.view for change in core.view_changes.values())
+
     def _hand_over(self) -> None:
         """Leave a view whose tenure has ended. Nothing has failed, so the timeout stays (PBFT-83)."""
         self.view_changing.start(self.tenure.next_view())
         self.core.gave_up = False
+        self.timers.on_hand_over()
 
     def _on_new_view(self, message: NewView) -> None:
         self.timers.on_new_view(message)
@@ -315,7 +323,7 @@ class PbftEngine(DecidingEngine):
             self._has_pending = censored
             self.timers.on_progress()
         if core.gave_up:
-            self.timers.on_view_change()
+            self.timers.on_view_change(needs_evidence=self.tenure.is_limited)
             self._views_failed += 1
         if core.me is None:
             view_needed = False

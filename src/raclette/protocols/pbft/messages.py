@@ -53,6 +53,7 @@ class Prepare(Vote):
     """PREPARE: the sender accepts the primary's proposal."""
 
     kind: ClassVar[str] = "prepare"
+    is_deciding_vote: ClassVar[bool] = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,9 @@ So primaries take turns, as under Aardvark (Clement et al., NSDI 2009). Such a c
 failure, and doubles no timeout. Times are in ns. PBFT-n are rules of spec/pbft.md.
 """
 
+from collections.abc import Mapping
 from itertools import count
+from typing import Any
 
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.pbft.core import Core
@@ -20,7 +22,14 @@ TIMEOUTS_MIN = 4
 REPLICAS_UNSCALED = 16
 
 
-def scaled_tenure_ms(tenure_ms: int, replicas: int) -> int:
+def declared_tenure_ms(parameters: Mapping[str, Any], replicas: int) -> int | None:
+    """Return how long a primary leads on a timely network; None if until it fails (`Declaration.tenure_ms`)."""
+    if not parameters["tenure_ms"]:
+        return None
+    return max(_scaled_ms(parameters["tenure_ms"], replicas), TIMEOUTS_MIN * int(parameters["view_timeout_ms"]))
+
+
+def _scaled_ms(tenure_ms: int, replicas: int) -> int:
     """Return the tenure that the parameter `tenure_ms` gives among so many replicas."""
     return tenure_ms * max(replicas, REPLICAS_UNSCALED) ** 2 // REPLICAS_UNSCALED**2
 
@@ -31,12 +40,13 @@ class Tenure:
     def __init__(self, core: Core, timers: Timers) -> None:
         self.core = core
         self._timers = timers
-        self._configured_ms = scaled_tenure_ms(core.parameters.tenure_ms, len(core.committee.ids))
+        self._configured_ms = _scaled_ms(core.parameters.tenure_ms, len(core.committee.ids))
         # A committee that tolerates no fault has no faulty primary to replace.
         self.is_limited = bool(self._configured_ms and core.committee.faults and core.me is not None)
         # When this replica entered its view, or started in it; None during a view change.
         self._began_at: int | None = None
         self._last_final_at: int | None = None
+        self._has_final_block = False  # whether a block became final in this view
         # Replica number -> when it last showed that it keeps up with the chain.
         self._kept_up_at: dict[int, int] = {}
 
@@ -56,9 +66,9 @@ class Tenure:
         if not core.active:
             self._began_at = None
         elif core.entered_view or self._began_at is None:
-            self._began_at = core.now
+            self._began_at, self._has_final_block = core.now, False
         if core.progressed:
-            self._last_final_at = core.now
+            self._last_final_at, self._has_final_block = core.now, True
 
     def note_height(self, replica: int, height: int) -> None:
         """Record the height of a replica's vote, or the final height in its STATUS (PBFT-82)."""
@@ -71,8 +81,12 @@ class Tenure:
         return self._has_lasted(self._length)
 
     def is_nearly_over(self) -> bool:
-        """Return whether at most one view timeout of the tenure is left (PBFT-81)."""
-        return self._has_lasted(self._length - self._timeout)
+        """Return whether the view has a final block, and at most one view timeout of the tenure is left (PBFT-81).
+
+        Only a final block undoes a doubling, so a liar must not be able to end a view that has had none.
+        """
+        has_final_block = self._has_final_block or self.core.progressed
+        return has_final_block and self._has_lasted(self._length - self._timeout)
 
     def _has_lasted(self, duration: int) -> bool:
         core = self.core

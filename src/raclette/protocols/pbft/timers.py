@@ -72,9 +72,19 @@ class Timers:
             return True
         return False
 
-    def on_view_change(self) -> None:
-        """Double the timeout after leaving a view that failed (PBFT-55)."""
-        self.patience.lengthen(self.core.view)
+    def on_view_change(self, *, needs_evidence: bool) -> None:
+        """Double the timeout after leaving a view that failed (PBFT-55).
+
+        With `needs_evidence`, primaries with more than f seats must have failed, so that liars cannot lengthen the
+        timeout, and with it their tenure (PBFT-85).
+        """
+        failed_primary = self.core.committee.primary(self.core.view - 1)
+        if not needs_evidence or self.patience.confirms_delay(failed_primary):
+            self.patience.lengthen(self.core.view)
+
+    def on_hand_over(self) -> None:
+        """Ignore late votes of a view whose tenure has ended, since that view has not failed (PBFT-83)."""
+        self.patience.since = self.core.view
 
     def on_progress(self) -> None:
         """Adapt the timeout after blocks became final; they count as slow if the timer is not running (PBFT-56)."""

@@ -143,6 +143,10 @@ class Patience(Checker, ABC):
     def gives_up(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> bool:
         """Return whether the replica timed out on one more leader in this event."""
 
+    def must_double(self, replica: Replica) -> bool:
+        """Return whether the leader that the replica has just given up must double its timeout, and not only may."""
+        return True
+
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         """Check the effects of one event; the harness calls this after each. The timer's last setting counts."""
         if not replica.honest:
@@ -181,7 +185,7 @@ class Patience(Checker, ABC):
         highest_cap = possible_caps[-1]
         if gave_up:
             # The timeout must double if it is below the lowest possible cap, and may if it is below the highest.
-            if base_ms << min_doublings < cap_ms:
+            if self.must_double(replica) and base_ms << min_doublings < cap_ms:
                 min_doublings += 1
             if base_ms << max_doublings < highest_cap:
                 max_doublings += 1

@@ -49,6 +49,7 @@ class Prepare(Word):
     """First vote: the proposal of this block is justified."""
 
     block_hash: Hash
+    is_deciding_vote = False
     height: int
 
 

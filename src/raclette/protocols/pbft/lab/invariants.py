@@ -188,7 +188,7 @@ class Leaders(Checker):
 
 
 class Patience(quorum_rules.Patience):
-    """Invariant: the view timer backs off exponentially (PBFT-55, 56, 83). The base class checks each delay set."""
+    """Invariant: the view timer backs off exponentially (PBFT-55, 56, 83, 85). The base class checks each delay."""
 
     timer = VIEW
     unit = "view_timeout"  # prefix of the parameters `view_timeout_ms` and `view_timeout_cap_ms`
@@ -196,6 +196,19 @@ class Patience(quorum_rules.Patience):
     def __init__(self) -> None:
         super().__init__()
         self._highest_view_change: dict[int, int] = {}  # by place: the view of its highest VIEW-CHANGE
+        # By place: (its starts, its final height), and the primaries that it has given up since either has changed.
+        self._failed: dict[int, tuple[tuple[int, int], set[int]]] = {}
+
+    def must_double(self, replica: Replica) -> bool:
+        """Under a tenure, demand a doubling once primaries with more than f seats have failed in a row (PBFT-85)."""
+        core = replica.engine.core
+        position = replica.boots, core.final.number
+        noted_at, failed = self._failed.get(replica.place, (position, set()))
+        failed = (failed if noted_at == position else set()) | {core.committee.primary(core.view - 1)}
+        self._failed[replica.place] = position, failed
+        weights = quorum_rules.weights_of(replica.world)
+        has_evidence = sum(weights[primary] for primary in failed) > quorum_rules.faults_of(sum(weights))
+        return has_evidence or not replica.engine.tenure.is_limited
 
     def gives_up(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> bool:
         """Return whether the replica abandoned a failed view in this event, which doubles its timeout."""
