@@ -214,6 +214,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is linked to a validator that does not sign"
           description: "See `raclette docs health-rules#health-states`."
+      - alert: RacletteDelayingValidator
+        expr: raclette_condition{name="delaying-validator"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is kept waiting for blocks by a validator"
+          description: "See `raclette docs health-rules#health-states`."
       - alert: RacletteSlow
         expr: raclette_condition{name="slow"} == 1
         for: 10m

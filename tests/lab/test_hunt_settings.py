@@ -17,10 +17,7 @@ FIXED = {
         *("decode", "verifier", "byzantine", "seeks_unknown_votes"),
     ),
     "the use `trust` sets it during a run, since it needs a block's hash": ("trusted",),
-    "it has no effect, and exists for stored replay files": (
-        "SimConfig.patient",
-        *("sync.orphans_max", "sync.orphan_bytes_max", "sync.orphans_per_peer", "sync.orphan_age"),
-    ),
+    "it has no effect, and exists for stored replay files": ("SimConfig.patient",),
     "a node without it ends at an injected error": ("restarts_engine",),
     "only RPC and health checks use it, which simulated nodes do not run": (
         *("mines_on_request", "joined", "limits.proof_rows_max"),
@@ -31,7 +28,7 @@ FIXED = {
     "the bounds of the checkers assume this timing and these retries of sync": (
         *("sync.deadline", "sync.tick", "sync.patience_max", "sync.overtake_ticks", "sync.slow_rest", "sync.slow"),
         *("sync.unheard_ticks", "sync.backoff_first", "sync.backoff_max", "sync.untaken_rest", "sync.turn_time"),
-        *("sync.fetch_pause", "sync.fetch_peers_max", "sync.rounds_max", "sync.bad_age"),
+        *("sync.fetch_peers_max", "sync.rounds_max", "sync.bad_age"),
     ),
     "below the length of a branch, it keeps a node from ever fetching that branch": ("sync.notes_max",),
     "it only spreads the first pruning of a long mined chain over more steps": ("limits.retention.final_ahead",),

@@ -21,7 +21,7 @@ TABLE = FOLDER.with_suffix(".json")
 # Where new replay files are searched, in turn.
 SEARCHED = (
     *(("operations", protocol) for protocol in ("pbft", "simplex", "mysticeti", "hotstuff", "nakamoto")),
-    *((tactic, "pbft") for tactic in ("nodes", "catching-up", "terms")),
+    *((tactic, "pbft") for tactic in ("nodes", "catching-up", "meetings", "terms")),
     ("catching-up", "nakamoto"),
 )
 

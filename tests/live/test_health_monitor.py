@@ -53,6 +53,7 @@ WRONG: dict[str, dict[str, Any]] = {
     "upgrade-needed": {"stopped": "install a newer release"},
     "reset-missing": {"term": 0, "peers_ahead": frozenset(IDS[1:])},
     "cloned-validator": {"cloned": frozenset(IDS[1:2])},
+    "delaying-validator": {"delays": {IDS[1]: 5 * SECOND}},
     "faulty-validator": {"wrongdoers": {IDS[1]: "bad-signature"}},
     "wrong-genesis": {"peers": 0, "refusals": ("refused-wrong-genesis: theirs is 9f30, ours 16b6",)},
     "other-version": {"peers": 0, "refusals": ("refused-wrong-version: they speak 2, we 1",)},

@@ -195,8 +195,11 @@ class World:
         self.random = Random(seed)
         self.chain = TinyChain()
         self.engine = TinyEngine(certificates)
-        weight = self._weight
-        self.sync = Sync(self.chain, lambda: self.engine, Random(seed, 1), weight, limits)
+        # Each validator's seats, whether the syncing node is one, and the sender of the compact blocks on their way.
+        self.seats: dict[bytes, int] = {}
+        self.votes = False
+        self.arriving_from: bytes | None = None
+        self.sync = self._new_sync(Random(seed, 1), limits)
         self.servers: dict[bytes, Server] = {}
         self.now = 0
         self.penalties: list[tuple[bytes, str]] = []
@@ -209,6 +212,18 @@ class World:
         self._sequence = 0
         self._timers: dict[str, int] = {}
 
+    def _new_sync(self, random: Random, limits: SyncLimits | None) -> Sync:
+        return Sync(
+            self.chain,
+            lambda: self.engine,
+            random,
+            self._weight,
+            limits,
+            arriving_from=lambda block_hash: self.arriving_from,
+            seats=lambda: self.seats,
+            votes=lambda: self.votes,
+        )
+
     def _weight(self) -> int:
         return self.chain.weights[self.chain.head.hash]
 
@@ -216,7 +231,7 @@ class World:
         """Restart the sync component, keeping the chain."""
         self._events.clear()
         self._timers.clear()
-        self.sync = Sync(self.chain, lambda: self.engine, Random(9, 1), self._weight, limits)
+        self.sync = self._new_sync(Random(9, 1), limits)
         for peer in self.servers:
             self.greet(peer)
 

@@ -348,12 +348,15 @@ def test_invented_headers_in_the_answers_to_a_fetch_are_no_catch_up() -> None:
         return Headers(answer.request, tuple((header, b"") for header, _ in answer.items[:HEADERS_MIN]))
 
     world, invented = World(certificates=True), extend(GENESIS, 200, salt=b"invented")
-    world.serve(b"liar", invented, drip, height=10_000, head=GENESIS.hash).pause = 900 * MILLISECOND
-    (proposed,) = extend(GENESIS, 1, transactions=0)  # empty, so that it need not wait behind the liar's bodies
+    liar = world.serve(b"liar", invented, drip, height=0, head=GENESIS.hash)
+    liar.pause = 900 * MILLISECOND
+    (proposed,) = extend(GENESIS, 1, transactions=0)
     world.serve(b"honest", [proposed], height=0, weight=0, head=b"")
     world.carry(world.sync.fetch(world.now, b"liar", invented[-1].hash))
+    liar.height = 10_000
+    world.tell_status(b"liar")
     world.run(seconds=1)
-    assert world.sync.wants_blocks()
+    assert liar.headers >= HEADERS_MIN
     world.carry(world.sync.fetch(world.now, b"honest", proposed.hash))
     world.run(seconds=3)
     assert world.chain.head == proposed.header
@@ -375,16 +378,18 @@ def test_a_wanted_block_on_a_side_branch_is_fetched_from_another_peer_if_need_be
 
 
 @pytest.mark.parametrize(("strangers", "validators"), [(4, ()), (40, (b"honest",))])
-def test_sync_fetches_a_block_although_strangers_fill_the_table(strangers: int, validators: tuple[bytes, ...]) -> None:
+def test_sync_fetches_a_block_although_strangers_name_many_others(
+    strangers: int, validators: tuple[bytes, ...]
+) -> None:
     world = World()
-    world.engine.validators = lambda: validators  # type: ignore[method-assign]
+    world.seats = dict.fromkeys(validators, 1)
     world.serve(b"honest", HISTORY[:3], height=0, head=b"")
     for number in range(strangers):
         world.serve(b"stranger %d" % number, [], silent, height=0, head=b"")
     for number in range(40):
         world.carry(world.sync.fetch(world.now, b"stranger %d" % (number % strangers), bytes([number + 1]) * 32))
     world.carry(world.sync.fetch(world.now, b"honest", HISTORY[2].hash))
-    assert world.sync.stats()["fetches"] + world.sync.stats()["put_off"] == world.sync.limits.fetches_max
+    assert world.sync.stats()["named"] <= world.sync.limits.fetches_per_peer
     world.run(seconds=2 if validators else 60)
     assert world.chain.head == HISTORY[2].header
 

@@ -13,7 +13,7 @@ MAIN = extend(GENESIS, 120)
 SIDE = extend(MAIN[40].header, 60, salt=b"side")
 BAD = extend(MAIN[60].header, 30, salt=b"bad")
 ALL = MAIN + SIDE + BAD
-LIMITS = SyncLimits(headers_max=64, bodies_ahead_max=8, fetches_max=6, fetches_per_peer=3, bad_max=4)
+LIMITS = SyncLimits(headers_max=64, bodies_ahead_max=8, fetches_per_peer=3, bad_max=4)
 
 
 def random_headers(random: Random, request: int) -> Headers:
@@ -81,6 +81,7 @@ def test_nonsense_never_raises_and_keeps_every_bound() -> None:
     for seed in range(15):
         random = Random(seed)
         world = World(seed, certificates=bool(seed % 2), limits=LIMITS)
+        world.seats, world.votes = {b"peer%d" % index: 1 for index in range(seed % 5)}, seed % 3 > 0
         requests: list[Ask] = []
         for _ in range(400):
             step(world, random, requests)
@@ -89,8 +90,9 @@ def test_nonsense_never_raises_and_keeps_every_bound() -> None:
             stats = world.sync.stats()
             assert stats["wanted"] <= LIMITS.headers_max + 512
             assert stats["held"] <= LIMITS.headers_max + 512
-            assert stats["fetches"] <= LIMITS.fetches_max
-            assert stats["requests"] <= 5 * LIMITS.requests_per_peer + LIMITS.fetches_max + 1
+            assert stats["fetches"] <= stats["peers"]
+            assert stats["named"] <= LIMITS.fetches_per_peer
+            assert stats["requests"] <= 5 * (LIMITS.requests_per_peer + 1) + 1
         imported += len(world.imported)
         # After all that, one honest peer is enough.
         for peer in (b"peer%d" % index for index in range(5)):

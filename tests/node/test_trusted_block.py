@@ -1,17 +1,21 @@
 """Tests of a node with a trusted block, beside a removed validator that has signed another past."""
 
-from functools import partial
+from functools import cache, partial
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import cluster
 import pytest
+from sync_world import GENESIS, TinyChain, extend
 from term_cluster import TermCluster
 
-from raclette.node import trusted_block
+from raclette.node import trusted_block, wire
 from raclette.node.host import Misbehaved
 from raclette.node.node import NodeConfig
-from raclette.node.trusted_block import TrustedBlock
+from raclette.node.sync import GetHeaders, serve_headers
+from raclette.node.trusted_block import PastProof, TrustedBlock
 from raclette.primitives.errors import ConfigError, PeerFault, StoreRefused
+from raclette.primitives.units import MILLISECOND, SECOND
 
 REMOVED, HEIR, NEW = 0, 1, 2
 PROTOCOLS = ["pbft", "simplex", "hotstuff", "mysticeti"]
@@ -122,3 +126,55 @@ def test_trusted_block_needs_number_and_hash(text):
 def test_trusted_block_is_refused_without_terms():
     with pytest.raises(ConfigError, match="nakamoto does not support a trusted block"):
         trusted_block.check_applies("nakamoto")
+
+
+class Statuses(dict):
+    """Stand-in for a node's links: each peer's status."""
+
+    status = dict.get
+
+
+def prove_past(ms_per_header, validators, limit_s=600):
+    """Return the seconds of a proof of 20,000 blocks, and the headers sent. Only peers called "honest…" have them."""
+    true, false = long_past(b"true"), long_past(b"false")
+    out, events, sent = SimpleNamespace(now=0), {}, []
+
+    def transmit(peers, lane, frame, kind):
+        (peer,), asked = peers, wire.parse(frame).get_headers
+        request = GetHeaders(asked.request, tuple(asked.locator), asked.count)
+        answer = serve_headers(true if peer.startswith(b"honest") else false, request)
+        sent.append(len(answer.items))
+        events[peer] = (
+            out.now + len(answer.items) * ms_per_header[peer] * MILLISECOND,
+            partial(proof.answered, peer, answer),
+        )
+
+    out.transmit, out.cancel_timer = transmit, lambda owner, name: events.pop(name, None)
+    out.set_timer = lambda owner, name, delay: events.update({name: (out.now + delay, partial(proof.fired, name))})
+    links = Statuses.fromkeys(ms_per_header, SimpleNamespace(height=true.head.number, first=0))
+    trusted = TrustedBlock(true.head.number, true.head.hash)
+    proof = PastProof(trusted, TinyChain(), out, links, lambda: validators, lambda: None)
+    proof.look()
+    while not proof.is_proven and out.now < limit_s * SECOND:
+        out.now, action = events.pop(min(events, key=lambda name: events[name][0]))
+        action()
+    return out.now / SECOND, sum(sent)
+
+
+@cache
+def long_past(salt):
+    return TinyChain(extend(GENESIS, 20_000, salt=salt, transactions=0))
+
+
+@pytest.mark.parametrize("liar_is_validator", [False, True])
+def test_proof_does_not_wait_for_a_peer_that_sends_invented_headers_just_in_time(liar_is_validator):
+    """The liar's own attempt would last for 100 s."""
+    seconds, _ = prove_past({b"liar": 5, b"honest": 0.25}, {b"honest", *[b"liar"] * liar_is_validator})
+    assert seconds < 16
+
+
+def test_proof_among_equally_slow_validators_sends_few_headers_twice():
+    peers = {b"honest %d" % number: 4 for number in range(3)}
+    seconds, headers = prove_past(peers, peers)
+    assert seconds == 80
+    assert headers < 1.05 * 20_000

@@ -354,7 +354,7 @@ class HealthMonitor:
         known = self._names | {hello.node_id: hello.name for hello in hellos if hello.name}
         self._names = {peer: known[peer] for peer in (*facts.voters, *facts.unlinked, *forked) if peer in known}
         suspects = (*forked, *facts.flood_percent, *facts.wrongdoers, *facts.cloned, *facts.abstainers)
-        mentioned = (*suspects, *facts.busy_links, *facts.unlinked, *facts.silent)
+        mentioned = (*suspects, *facts.delays, *facts.busy_links, *facts.unlinked, *facts.silent)
         names = {peer: node_label(peer.hex(), known.get(peer, "")) for peer in mentioned}
         for peer in {*facts.unlinked, *facts.silent}:
             why = "does not sign" if peer in facts.silent else _as_text(obstacles.get(peer, ""))

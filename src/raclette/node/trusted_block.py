@@ -5,12 +5,10 @@ anything, it checks that one peer's headers form a hash chain from its own last 
 the *proof*. The node notes each hash (32 bytes a block), and up to the trusted block, sync imports only those blocks.
 The requests are ordinary ones, so peers of any version can answer.
 
-An *attempt* asks one peer for all these headers, oldest first. `PastProof` is in one of four states:
-
-- idle: `look` starts an attempt if a suitable peer is connected. `sync_handler.py` calls it on a peer's status message.
-- asking (`_peer` is set): `answered` extends the hash chain. After a timeout, `fired` starts over with the next peer.
-- paused (`_is_paused`): the headers did not lead to the trusted block. `fired` ends the pause.
-- proven (`is_proven`), for good: `allows` now tells which blocks may be imported.
+An *attempt* asks one peer for all these headers, oldest first, and keeps its hashes to itself. The *main attempt* goes
+from peer to peer until one succeeds. A liar can draw its own out, since each invented header earns it more time. So
+validators are added beside it (RELAY-22 in spec/relay.md), and stay only while they are much faster: on a full line,
+two attempts would merely halve each other's speed.
 
 The operator names the trusted block in the node's configuration. That needs a protocol with *terms*, one in which the
 validators change their own set by signed *approvals*. Peers are node ids, and times are in nanoseconds. `mark` labels a
@@ -18,7 +16,8 @@ rare branch that randomised tests must reach.
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Container
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from raclette.chain.chain import Chain
@@ -41,10 +40,15 @@ OWNER = "trust"
 # decoder (`gate.py`) drops the certificates in these answers, since the hashes alone prove the headers.
 FIRST_REQUEST = 1 << 62
 # An attempt may take TIMEOUT, plus TIMEOUT_PER_HEADER for each hash so far, so a peer cannot stall it by trickling
-# headers. In case the network is slow, each timeout doubles both for all later attempts, at most DOUBLINGS_MAX times.
+# headers. In case the network is slow, each timeout doubles both for that peer, at most DOUBLINGS_MAX times.
 TIMEOUT, TIMEOUT_PER_HEADER, DOUBLINGS_MAX = 10 * SECOND, 5 * MILLISECOND, 4
 # The pause before the next attempt, after a peer's headers did not lead to the trusted block.
 PAUSE = SECOND
+# One more validator is asked after each TIMEOUT, at first for this many headers.
+PROBE_HEADERS = 128
+# An added attempt that is not twice as fast as the main one ends. Its validator then rests for so many times what the
+# attempt took, times the number of linked validators, so that all such attempts take little of a slow line.
+REST_FACTOR = 16
 
 
 class TrustedBlock(NamedTuple):
@@ -97,27 +101,63 @@ def check_applies(protocol: str) -> None:
         )
 
 
-class PastProof:
-    """Proof of the blocks up to `trusted`, from one peer after another. `on_proven` is called once.
+@dataclass(slots=True)
+class _Attempt:
+    """One peer's hash chain. `hashes` are concatenated: the i-th is that of the i-th block above the base."""
 
-    `out` sends messages and sets timers, and `links` holds the connected peers.
+    peer: bytes
+    began: int
+    hashes: bytearray
+    request: int = 0  # the id of its last request; answers to earlier ones are ignored
+
+    @property
+    def length(self) -> int:
+        return len(self.hashes) // HASH_BYTES
+
+    def outruns(self, other: _Attempt, now: int) -> bool:
+        """Return whether this attempt is ahead of the other, or twice as fast."""
+        is_faster = self.length * (now - other.began) >= 2 * other.length * (now - self.began)
+        return is_faster or self.length > other.length
+
+
+@dataclass(slots=True)
+class _PeerRecord:
+    """What the proof remembers of a linked peer that claims the needed blocks."""
+
+    waits_since: int  # when it was last asked, or else first seen
+    doublings: int = 0  # its timeouts, up to DOUBLINGS_MAX
+    rests_until: int = 0  # it gets no added attempt before this time
+
+
+class PastProof:
+    """Proof of the blocks up to `trusted`. `on_proven` is called once.
+
+    `out` sends messages and sets timers, and `links` holds the connected peers. `validators()` returns the last set
+    that this node knows, which may have been replaced since.
     """
 
     def __init__(
-        self, trusted: TrustedBlock, chain: Chain, out: Outbound, links: Links, on_proven: Callable[[], None]
+        self,
+        trusted: TrustedBlock,
+        chain: Chain,
+        out: Outbound,
+        links: Links,
+        validators: Callable[[], Container[bytes]],
+        on_proven: Callable[[], None],
     ) -> None:
-        self.trusted, self._out, self._links, self._on_proven = trusted, out, links, on_proven
+        self.trusted, self._out, self._links = trusted, out, links
+        self._validators, self._on_proven = validators, on_proven
         self.is_proven = False
         self._base = chain.finalized  # the header from which every attempt starts
-        # Concatenated hashes: the i-th is that of block `_base.number + i`. Until `is_proven`, only one peer's claim.
-        self._hashes = bytearray()
-        # The current attempt asks `_peer`, and started at `_began`. `_doublings` counts the timeouts, up to its limit.
-        # `_request` is the id of the last request; answers to earlier ones are ignored.
-        self._peer: bytes | None = None
-        self._began, self._doublings, self._request = 0, 0, FIRST_REQUEST
-        self._is_paused = False
-        # Peer -> when it was last chosen.
-        self._last_tried_at: dict[bytes, int] = {}
+        self._proven_hashes = bytearray()  # those of the successful attempt
+        self._attempts: dict[bytes, _Attempt] = {}  # by peer
+        self._main: _Attempt | None = None
+        # The earliest times for the next main attempt, and for the next one beside it.
+        self._main_from = self._added_from = 0
+        # Other ids are free, so validators get at least every other main attempt.
+        self._is_validator_next = True
+        self._records: dict[bytes, _PeerRecord] = {}
+        self._request = FIRST_REQUEST
         # The peers from which an answer is expected, for `is_owed` in `sync_handler.py`. One that timed out stays in
         # the set, since its answer may still come.
         self.owing: set[bytes] = set()
@@ -126,77 +166,104 @@ class PastProof:
         """Return whether the block may be imported: none before the proof, then the proven and all higher ones."""
         start = (header.number - self._base.number) * HASH_BYTES
         is_above = header.number > self.trusted.number
-        return self.is_proven and (is_above or self._hashes[start : start + HASH_BYTES] == header.hash)
+        return self.is_proven and (is_above or self._proven_hashes[start : start + HASH_BYTES] == header.hash)
 
     def look(self) -> None:
-        """Start an attempt unless one is running, with the least recently tried peer that claims the needed blocks."""
-        # An attempt whose peer has disconnected no longer counts as running.
-        if self.is_proven or self._is_paused or self._peer in self._links.all():
+        """End the attempts that are over, start those that are due, and set the timer for the next of either."""
+        if self.is_proven:
             return
-        # Forget disconnected peers.
-        self._last_tried_at = {peer: at for peer, at in self._last_tried_at.items() if peer in self._links}
+        now = self._out.now
         self.owing.intersection_update(self._links)
+        self._records = {peer: record for peer, record in self._records.items() if peer in self._links}
+        for attempt in list(self._attempts.values()):
+            if attempt.peer not in self._links:
+                self._end(attempt)
+            elif self._deadline(attempt) <= now:
+                mark("past-proof-timed-out")
+                record = self._records[attempt.peer]
+                record.doublings = min(record.doublings + 1, DOUBLINGS_MAX)
+                self._end(attempt)
+        candidates = self._candidates(now)
+        validators = [peer for peer in candidates if peer in self._validators()]
+        if self._main is None and candidates and self._main_from <= now:
+            peer = validators[0] if validators and self._is_validator_next else candidates[0]
+            self._is_validator_next = peer not in validators
+            self._main = self._start(peer, HEADERS_PER_REQUEST_MAX)
+        elif self._main is not None and self._added_from <= now:
+            self._added_from = now + TIMEOUT
+            if rested := [peer for peer in validators if self._records[peer].rests_until <= now]:
+                self._start(rested[0], PROBE_HEADERS)
+        due = [*map(self._deadline, self._attempts.values()), self._added_from if self._main else self._main_from]
+        if later := [at for at in due if at > now]:
+            self._out.set_timer(OWNER, "next", min(later) - now)
+
+    def _candidates(self, now: int) -> list[bytes]:
+        """Return the peers without an attempt that claim the needed blocks, those first that have waited longest."""
         # A peer's status gives its `height`, and its `first` block that is not pruned.
-        statuses = ((peer, tip) for peer in self._links if (tip := self._links.status(peer)))
-        candidates = [
+        statuses = (
+            (peer, tip) for peer in self._links if peer not in self._attempts and (tip := self._links.status(peer))
+        )
+        peers = [
             peer for peer, tip in statuses if tip.height >= self.trusted.number and tip.first <= self._base.number + 1
         ]
-        # The time -1 puts untried peers first. Without a candidate, the proof stays idle.
-        self._peer = min(candidates, key=lambda peer: self._last_tried_at.get(peer, -1), default=None)
-        if self._peer is not None:
-            self._began = self._last_tried_at[self._peer] = self._out.now
-            self._hashes = bytearray(self._base.hash)
-            self._request_headers(self._peer)
+        return sorted(peers, key=lambda peer: self._records.setdefault(peer, _PeerRecord(now)).waits_since)
 
-    def _request_headers(self, peer: bytes) -> None:
-        """Send the next request, and extend the attempt's deadline for the headers received so far."""
-        self._request += 1
-        self.owing.add(peer)
+    def _deadline(self, attempt: _Attempt) -> int:
+        timeout = TIMEOUT + TIMEOUT_PER_HEADER * attempt.length
+        return attempt.began + (timeout << self._records[attempt.peer].doublings)
+
+    def _start(self, peer: bytes, count: int) -> _Attempt:
+        now = self._out.now
+        attempt = self._attempts[peer] = _Attempt(peer, now, bytearray(self._base.hash))
+        self._added_from = now + TIMEOUT
+        self._request_headers(attempt, count)
+        return attempt
+
+    def _end(self, attempt: _Attempt) -> None:
+        del self._attempts[attempt.peer]
+        if (record := self._records.get(attempt.peer)) is not None:
+            record.waits_since = self._out.now
+        if attempt is self._main:
+            self._main = None
+
+    def _request_headers(self, attempt: _Attempt, count: int) -> None:
+        self._request = attempt.request = self._request + 1
+        self.owing.add(attempt.peer)
         # The second argument lists hashes that we have. The peer sends the headers after it, towards `target`.
-        request = GetHeaders(
-            self._request, (bytes(self._hashes[-HASH_BYTES:]),), count=HEADERS_PER_REQUEST_MAX, target=self.trusted.hash
-        )
-        self._out.transmit((peer,), Lane.BLOCKS, wire.encode_get_headers(request), "get-headers")
-        timeout = (TIMEOUT + TIMEOUT_PER_HEADER * (len(self._hashes) // HASH_BYTES)) << self._doublings
-        # This replaces the running timer of that name.
-        self._out.set_timer(OWNER, "next", max(0, self._began + timeout - self._out.now))
+        request = GetHeaders(attempt.request, (bytes(attempt.hashes[-HASH_BYTES:]),), count, target=self.trusted.hash)
+        self._out.transmit((attempt.peer,), Lane.BLOCKS, wire.encode_get_headers(request), "get-headers")
 
     def answered(self, peer: bytes, answer: Headers) -> None:
-        """Extend the hash chain by a peer's headers; then request more, complete the proof, or give up on the peer.
+        """Extend a peer's hash chain by its headers; then request more, complete the proof, or end its attempt.
 
         A peer on another chain is not penalised: it may have been deceived itself, or the operator's block may be
         wrong.
         """
-        if peer != self._peer or answer.request != self._request:
+        attempt, now = self._attempts.get(peer), self._out.now
+        if attempt is None or answer.request != attempt.request:
             return
         self.owing.discard(peer)
-        length_before = len(self._hashes)
-        for header, _certificate in answer.items[: self._count_missing()]:
-            if header.parent_hash != self._hashes[-HASH_BYTES:]:
+        length_before, length_needed = attempt.length, self.trusted.number - self._base.number + 1
+        for header, _certificate in answer.items[: length_needed - length_before]:
+            if header.parent_hash != attempt.hashes[-HASH_BYTES:]:
                 break
-            self._hashes += header.hash
-        if self._count_missing() and len(self._hashes) > length_before:
-            self._request_headers(peer)
-            return
-        # The attempt is over: it has reached the trusted height, or the answer added nothing.
-        self._peer = None
-        self.is_proven = not self._count_missing() and self._hashes.endswith(self.trusted.hash)
-        if self.is_proven:
+            attempt.hashes += header.hash
+        if attempt.length == length_needed and attempt.hashes.endswith(self.trusted.hash):
+            self.is_proven, self._proven_hashes, self._attempts, self._main = True, attempt.hashes, {}, None
             self._out.cancel_timer(OWNER, "next")
             self._on_proven()
-        else:
+        elif attempt.length in (length_before, length_needed):
             mark("past-unproven")
-            self._is_paused = True
-            self._out.set_timer(OWNER, "next", PAUSE)
-
-    def _count_missing(self) -> int:
-        """Return the number of hashes that are still missing up to the trusted block."""
-        return self.trusted.number - self._base.number + 1 - len(self._hashes) // HASH_BYTES
+            self._main_from = now + PAUSE
+            self._end(attempt)
+        elif self._main is None or self._main is attempt or attempt.outruns(self._main, now):
+            self._request_headers(attempt, HEADERS_PER_REQUEST_MAX)
+        else:
+            validators = sum(one in self._validators() for one in self._records)
+            self._records[peer].rests_until = now + REST_FACTOR * validators * (now - attempt.began)
+            self._end(attempt)
+        self.look()
 
     def fired(self, _: str) -> None:
-        """Turn to the next peer. The one timer, "next", ends either a pause or the current peer's time."""
-        if self._peer is not None:
-            mark("past-proof-timed-out")
-            self._doublings = min(self._doublings + 1, DOUBLINGS_MAX)
-        self._peer, self._is_paused = None, False
+        """Handle the one timer, "next"."""
         self.look()

@@ -21,6 +21,11 @@ ALL_NODES = -1
 _EXCLUDED_FIELDS = ("genesis", "byzantine", "history_depth")
 # Settings that must be at least 1: the blocks per write of the state, and the locally built blocks that are cached.
 _NONZERO_PATHS = ("limits.flush_blocks", "limits.built_max")
+# Limits that sync no longer has. Scenarios and replay files of 0.27 and earlier may name them, to no effect.
+RETIRED_SETTINGS = frozenset(
+    {"sync.fetches_max", "sync.fetches_at_once", "sync.fetch_pause"}
+    | {"sync.orphans_max", "sync.orphan_bytes_max", "sync.orphans_per_peer", "sync.orphan_age"}
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +65,7 @@ def check_settings(settings: Iterable[Setting], nodes: int) -> None:
     """Raise ConfigError for an unknown name or node, or a value that is too low. `nodes` is the number of nodes."""
     for index, setting in enumerate(settings):
         names = setting_names()
-        if setting.name not in names:
+        if setting.name not in names and setting.name not in RETIRED_SETTINGS:
             raise ConfigError(f"settings[{index}].name: {setting.name!r}; {accepted_are(setting.name, names)}")
         if not ALL_NODES <= setting.node < nodes:
             raise ConfigError(f"settings[{index}].node: {setting.node}; accepted are 0 to {nodes - 1}")
@@ -72,7 +77,7 @@ def check_settings(settings: Iterable[Setting], nodes: int) -> None:
 def with_settings(config: NodeConfig, settings: Iterable[Setting], node: int) -> NodeConfig:
     """Return `config` with this node's settings applied, leaving the original as is. A field's last setting wins."""
     for setting in settings:
-        if setting.node in (ALL_NODES, node):
+        if setting.node in (ALL_NODES, node) and setting.name not in RETIRED_SETTINGS:
             config = _replaced(config, setting.name, setting.value)
     return config
 

@@ -106,13 +106,13 @@ def _never_deep(self: ConsensusIntake, parent: Header) -> bool:
     return False
 
 
-def _release_ignoring_work(self: HeaderCheck, download: HeaderDownload, proof: Header | None) -> None:
+def _release_ignoring_work(self: HeaderCheck, now: int, download: HeaderDownload, proof: Header | None) -> None:
     """Fetch a branch's bodies once `headers_max` (by default 4,096) headers wait in `held`, however little work it has.
 
     The real method takes `released` to mean that the branch has already proved heavy enough.
     """
     download.released = download.released or len(download.held) >= self._limits.headers_max
-    _release(self, download, proof)
+    _release(self, now, download, proof)
 
 
 def _always_reproducible(event: Event, make_engine: Callable[[], Any]) -> bool:

@@ -23,9 +23,9 @@ def _admits_only_certified(
     return bool(proof or download.target) and _admits(self, now, download, header, proof, parent, lookup)
 
 
-def _release_whole_answer(self: HeaderCheck, download: HeaderDownload, proof: Header | None) -> None:
+def _release_whole_answer(self: HeaderCheck, now: int, download: HeaderDownload, proof: Header | None) -> None:
     """Queue all downloaded headers for import, instead of only those up to the certified header `proof`."""
-    _release(self, download, proof and download.tip)
+    _release(self, now, download, proof and download.tip)
 
 
 def _every_peer_must_have(self: Sync, peer: bytes, wanted: Wanted) -> bool:

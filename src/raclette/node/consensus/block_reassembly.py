@@ -180,13 +180,15 @@ class Assemblies:
     def __contains__(self, block_hash: bytes) -> bool:
         return block_hash in self._pending
 
-    def is_arriving(self, block_hash: bytes, moving: Container[bytes]) -> bool:
-        """Return whether a validator's block waits for announced transactions, or for an answer over a busy link."""
+    def arriving_from(self, block_hash: bytes, moving: Container[bytes]) -> bytes | None:
+        """Return the validator whose block waits for announced transactions, or for an answer over a busy link."""
         pending = self._pending.get(block_hash)
         if pending is None or not self._is_validator(pending.owner):
-            return False
+            return None
+        if pending.attempts:
+            return next((peer for peer in pending.asked if peer in moving), None)
         # If the timer has fired (`waits`) and yet nothing was requested, the block is in stage 2.
-        return any(peer in moving for peer in pending.asked) if pending.attempts else pending.waits > 0
+        return pending.owner if pending.waits else None
 
     def is_relayed_by(self, peer: bytes, block_hash: bytes) -> bool:
         """Return whether the block waits here, with a message that the peer has sent but not signed."""

@@ -93,9 +93,9 @@ class BodyFetcher:
         """Whether a block waits for transactions."""
         return len(self._assemblies) > 0
 
-    def is_arriving(self, block_hash: bytes) -> bool:
-        """Return whether the transactions of a validator's block are on their way."""
-        return self._assemblies.is_arriving(block_hash, self._links.moving)
+    def arriving_from(self, block_hash: bytes) -> bytes | None:
+        """Return the peer from which the transactions of a validator's block are on their way, if they are."""
+        return self._assemblies.arriving_from(block_hash, self._links.moving)
 
     # Known transactions
 

@@ -151,6 +151,15 @@ def _faulty_validator(facts: Facts, past: FactHistory) -> str | None:
     return "; ".join(problems[:NAMED_MAX]) or None
 
 
+def _delaying_validator(facts: Facts, past: FactHistory) -> str | None:
+    problems = [
+        f"validator {_names_of(facts, (peer,))} has kept this node waiting for blocks for {delay // SECOND} s, while "
+        "another peer answered at once"
+        for peer, delay in facts.delays.items()
+    ]
+    return "; ".join(problems[:NAMED_MAX]) or None
+
+
 def _upgrade_needed(facts: Facts, past: FactHistory) -> str | None:
     # `stopped` says why this release cannot follow the current term.
     return facts.stopped or None
@@ -818,6 +827,12 @@ RULES = (
         "Keep all other validators running until these sign again, or the chain may halt. On each listed validator, "
         "check that node.toml does not say active = false, and follow the advice of `raclette status`. If its operator "
         "does not help, remove it by its id with `raclette validators remove`.",
+    ),
+    Rule(
+        "delaying-validator",
+        _delaying_validator,
+        "The node asks other peers as well. If this recurs, have that validator's operator check its link and load, or "
+        "remove it: see `raclette docs change-validators`.",
     ),
     Rule(
         "forked-peer",

@@ -7,11 +7,11 @@ validators there. Any peer can replay an abandoned history, so the voting power 
 
 from collections.abc import Mapping
 
-from raclette.engine.contract import Engine, optional_members
+from raclette.engine.contract import Engine
+from raclette.node.consensus.voting_power import voting_power
 from raclette.node.fork_watch import Finding
 from raclette.node.health.conditions import Fork
 from raclette.node.rival_certificates import Signers
-from raclette.protocols.terms import TermsEngine
 
 
 def fork_of(findings: Mapping[bytes, Finding], engine: Engine, me: bytes) -> Fork | None:
@@ -23,7 +23,7 @@ def fork_of(findings: Mapping[bytes, Finding], engine: Engine, me: bytes) -> For
     rivals = {peer: finding for peer, finding in sorted(findings.items()) if finding.signers is not None}
     if not rivals:
         return None
-    power = _voting_power(engine)
+    power = voting_power(engine)
     counted = [peer for peer, finding in rivals.items() if finding.signers is Signers.IN_CHARGE]
     # The witnesses against this node are the counted rivals that have voting power or, if none has, all of them.
     witnesses = tuple(peer for peer in counted if power.get(peer)) or tuple(counted)
@@ -35,11 +35,3 @@ def fork_of(findings: Mapping[bytes, Finding], engine: Engine, me: bytes) -> For
         if against > min(tolerated, support) or not (support or agreeing):
             return Fork(number, witnesses, prevails=True)
     return Fork(min(finding.number for finding in rivals.values()), tuple(rivals), prevails=False)
-
-
-def _voting_power(engine: Engine) -> Mapping[bytes, int]:
-    """Return each validator's weight: its seats in the current set, what the engine declares, or else 1."""
-    if isinstance(engine, TermsEngine):
-        return engine.terms.current.record.seats
-    declared = optional_members(engine).voting_power
-    return dict.fromkeys(engine.validators(), 1) if declared is None else declared()

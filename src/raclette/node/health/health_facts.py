@@ -84,6 +84,7 @@ def facts_of(node: Node) -> Facts:
         heard=bool(links.reports()),  # whether any peer has sent its status
         peers=len(links),
         wrongdoers=node.penalties.rations.wrongdoers(),
+        delays=node.sync.delays(),
         waits=len(node.mempool) > 0 and node.chain.has_executable(),  # whether a transaction is ready for a block
         is_block_due=due_since is not None,
         # How far (ns) the head's timestamp is ahead of our clock; 0 for genesis, and before the first event.

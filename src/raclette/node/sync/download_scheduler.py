@@ -1,12 +1,9 @@
-"""Scheduling of sync's header downloads: which peers to follow, and how far.
+"""Scheduling of sync's main download: which peer's headers to follow, and how far.
 
 A node that is behind must get headers from peers that may be slow or lie, without letting one of them occupy it.
-`machine.Sync` calls this scheduler, which runs two kinds of `HeaderDownload`:
-
-- The one *main download* follows a peer that *claims* a better head in its unverified status message. After its *turn*
-  (`turn_headers` or `turn_time`) it yields to another such peer, and is *suspended* in `waiting` if it has to resume.
-- A *fetch* gets the headers up to its `target`, a block that the consensus engine needs and the peer `owner` has named.
-  It moves to another peer on failure. While we are far behind it is *deferred*, as it would repeat the main download.
+`machine.Sync` calls this scheduler. The one *main download*, a `HeaderDownload`, follows a peer that *claims* a better
+head in its unverified status message. After its *turn* (`turn_headers` or `turn_time`) it yields to another such peer,
+and is *suspended* in `waiting` if it has to resume.
 
 Before `after_answer` is called, `HeaderCheck` has validated the answer and updated the download:
 
@@ -30,34 +27,31 @@ Effects for the node go to `requests.out`. Times are in nanoseconds. TERM-n are 
 `mark`, unrelated to `marks`, labels a rare case that random tests must reach.
 """
 
-from collections import Counter
 from collections.abc import Callable
 from operator import attrgetter
 
 from raclette.chain.header import Header
 from raclette.engine.contract import ChainView, Engine
-from raclette.engine.effects import SetTimer
 from raclette.node.sync.effects import Ask, Penalise
 from raclette.node.sync.header_download import HeaderDownload, border_test_of
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import GetHeaders
+from raclette.node.sync.patience import Patience
 from raclette.node.sync.peers import HEADERS_MIN, SyncPeer
 from raclette.node.sync.queue import BlockQueue
 from raclette.node.sync.requests import Requests
 from raclette.node.sync.serve import make_locator
 from raclette.primitives.marks import mark
 from raclette.primitives.randomness import Random
+from raclette.primitives.units import SECOND
 
-# The timer after which one deferred fetch starts in any case.
-DEFERRED_TIMER = "put-off"
-# A catch-up holds fetches back for this many of that timer's periods after its last proven headers. On a full line,
-# one answer takes seconds.
-_CATCH_UP_PAUSES = 10
+# A catch-up is assumed for this long after its last proven headers. On a full line, one answer takes seconds.
+_CATCH_UP_TIME = 10 * SECOND
 _DOUBTED = attrgetter("doubted")
 
 
 class DownloadScheduler:
-    """The active, suspended and deferred header downloads of one node."""
+    """The active and the suspended main downloads of one node."""
 
     def __init__(
         self,
@@ -68,19 +62,17 @@ class DownloadScheduler:
         limits: SyncLimits,
         queue: BlockQueue,
         requests: Requests,
+        patience: Patience,
     ) -> None:
         # Stored blocks up to this height may lack their certificates. `Sync.start` sets it when the engine starts.
         self.uncertified_height = 0
         self.main: HeaderDownload | None = None
-        # Active fetches by the hash of their target.
-        self.fetches: dict[bytes, HeaderDownload] = {}
-        # Deferred fetches: block hash -> the peer that named the block.
-        self.deferred: dict[bytes, bytes] = {}
         # Main downloads between their turns, by peer.
         self.waiting: dict[bytes, HeaderDownload] = {}
         # The peer that has just yielded its turn, which `start` avoids once; otherwise b"".
         self._last_main_peer = b""
-        self._deferred_timer_runs = False
+        self._is_validator_next = True  # see `_next_peer`
+        self._follows_timeout = False  # whether the last request for headers has expired or was overtaken
         # The peer whose answer has last queued many headers, and until when that shows a catch-up.
         self._catch_up_peer, self._catch_up_until = b"", 0
         self._chain = chain
@@ -91,65 +83,21 @@ class DownloadScheduler:
         self._limits = limits
         self._queue = queue
         self._requests = requests
+        self._patience = patience
 
     def is_idle(self, only: SyncPeer | None = None) -> bool:
         """Return whether nothing is being downloaded, and no peer's claim, doubted or not, can start a download.
 
         With `only`, no other peer's claim is examined.
         """
-        if self.main or self.fetches or self.deferred or self.waiting or not self._queue.is_unused():
+        if self.main or self.waiting or not self._queue.is_unused():
             return False
         peers = self._requests.peers.values() if only is None else (only,)
         return not (any(map(_DOUBTED, peers)) or any(map(self.is_better, peers)))
 
-    # Fetches
-
-    def fetch(self, now: int, peer: bytes, block_hash: bytes) -> None:
-        """Fetch the headers up to this block, from `peer` first. Ignored if in progress or beyond the limits."""
-        if self._is_stored_or_queued(block_hash) or block_hash in self.fetches or block_hash in self.deferred:
-            return
-        if len(self.deferred) + len(self.fetches) >= self._limits.fetches_max:
-            self._drop_needless_deferred()
-        fetch_counts = Counter(download.owner for download in self.fetches.values()) + Counter(self.deferred.values())
-        if fetch_counts[peer] >= self._limits.fetches_per_peer:
-            return
-        if fetch_counts.total() >= self._limits.fetches_max and not self._make_room(peer, fetch_counts):
-            return
-        if self._may_start_fetch(now) and not self._is_backed_off(now, peer):
-            self._start_fetch(now, peer, block_hash)
-        else:
-            self._defer(peer, block_hash)
-
-    def _make_room(self, peer: bytes, fetch_counts: Counter[bytes]) -> bool:
-        """Evict a deferred fetch of an owner who deserves it less than `peer`; return whether there was one."""
-        validators = self._engine().validators()
-
-        def eviction_rank(owner: bytes) -> tuple[bool, int]:
-            # Non-validators lose a fetch first, then whoever has most. The count includes `peer`'s new fetch.
-            return owner not in validators, fetch_counts[owner] + (owner == peer)
-
-        # Of equal ranks, `reversed` makes the newest fetch lose.
-        evicted = max(reversed(self.deferred), key=lambda target: eviction_rank(self.deferred[target]), default=None)
-        if evicted is None or eviction_rank(self.deferred[evicted]) <= eviction_rank(peer):
-            return False
-        del self.deferred[evicted]
-        return True
-
     def _is_stored_or_queued(self, block_hash: bytes) -> bool:
         """Return whether the block is already stored or queued."""
         return self._chain.header(block_hash) is not None or block_hash in self._queue
-
-    def _is_backed_off(self, now: int, peer: bytes) -> bool:
-        sync_peer = self._requests.peers.get(peer)
-        return sync_peer is not None and sync_peer.backoff_end > now
-
-    def _may_start_fetch(self, now: int) -> bool:
-        """Return whether another fetch may start now. None does while this node is over `fetch_gap` blocks behind."""
-        gap = self._limits.fetch_gap
-        downloads = [self.main] if self.main is not None else []
-        # Claims may be false, so the lag is measured by the headers that have really arrived.
-        lags = len(self._queue) > gap or any(download.taken > gap for download in (*downloads, *self.fetches.values()))
-        return not lags and len(self.fetches) < self._limits.fetches_at_once and not self.is_catching_up(now)
 
     def is_catching_up(self, now: int) -> bool:
         """Return whether proven headers are arriving from a peer that claims over `fetch_gap` blocks above our head.
@@ -159,51 +107,6 @@ class DownloadScheduler:
         """
         source = self._requests.peers.get(self._catch_up_peer) if now < self._catch_up_until else None
         return source is not None and source.height > self._chain.head.number + self._limits.fetch_gap
-
-    def _start_fetch(self, now: int, peer: bytes, block_hash: bytes) -> None:
-        download = self.fetches[block_hash] = HeaderDownload(peer, block_hash, owner=peer)
-        if peer in self._requests.peers:
-            self._ask_headers(now, download)
-        else:
-            self._reassign_fetch(now, download)
-
-    def _defer(self, peer: bytes, block_hash: bytes) -> None:
-        self.deferred[block_hash] = peer
-        if not self._deferred_timer_runs:
-            self._deferred_timer_runs = True
-            self._requests.out.append(SetTimer(DEFERRED_TIMER, self._limits.fetch_pause))
-
-    def _drop_needless_deferred(self) -> None:
-        for block_hash in [target for target in self.deferred if self._is_stored_or_queued(target)]:
-            del self.deferred[block_hash]
-
-    def start_deferred(self, now: int, *, timer_fired: bool = False) -> None:
-        """Start deferred fetches if there is room and their peer is not backed off.
-
-        If `DEFERRED_TIMER` has fired, the first fetch starts regardless of both conditions, unless its peer serves one
-        already: on a slow link, fetches would queue up without end. None starts during a catch-up.
-        """
-        if timer_fired:
-            self._deferred_timer_runs = False
-        for block_hash, peer in self._deferred_by_priority() if self.deferred else ():
-            if self.is_catching_up(now) or not (timer_fired or self._may_start_fetch(now)):
-                break
-            if self._is_stored_or_queued(block_hash):
-                del self.deferred[block_hash]
-            elif timer_fired and any(download.peer == peer for download in self.fetches.values()):
-                continue
-            elif timer_fired or not self._is_backed_off(now, peer):
-                del self.deferred[block_hash]
-                self._start_fetch(now, peer, block_hash)
-                timer_fired = False  # only one fetch is exempt
-        if self.deferred and not self._deferred_timer_runs:
-            self._deferred_timer_runs = True
-            self._requests.out.append(SetTimer(DEFERRED_TIMER, self._limits.fetch_pause))
-
-    def _deferred_by_priority(self) -> list[tuple[bytes, bytes]]:
-        """Return (block hash, peer) of the deferred fetches, those of validators first."""
-        validators = self._engine().validators()
-        return sorted(self.deferred.items(), key=lambda fetch: fetch[1] not in validators)
 
     def continues_from(self, block_hash: bytes) -> bool:
         """Return whether a main download's held or folded headers begin right after this block, its `fork`."""
@@ -218,20 +121,14 @@ class DownloadScheduler:
     def note_queued(self, now: int, peer: bytes, count: int) -> None:
         """Note that an answer has queued `count` proven headers, even if it came too late to continue its download."""
         if count >= HEADERS_MIN:
-            self._catch_up_peer, self._catch_up_until = peer, now + _CATCH_UP_PAUSES * self._limits.fetch_pause
+            self._catch_up_peer, self._catch_up_until = peer, now + _CATCH_UP_TIME
 
     def after_answer(self, now: int, download: HeaderDownload, useful: int, *, quickly: bool) -> None:
-        """Continue or end a download after an answer, which came `quickly` if within `limits.slow`.
+        """Continue or suspend the main download if the peer has more; otherwise end it and judge the peer's claim.
 
-        `useful` is the number of accepted headers, whether held or released; 0 if the answer made no progress.
+        The answer came `quickly` if within `limits.slow`. `useful` is the number of accepted headers, whether held or
+        released; 0 if the answer made no progress.
         """
-        if download.target:
-            self._after_fetch(now, download, useful)
-        else:
-            self._after_main(now, download, useful, quickly)
-
-    def _after_main(self, now: int, download: HeaderDownload, useful: int, quickly: bool) -> None:
-        """Continue or suspend the main download if the peer has more; otherwise end it and judge the peer's claim."""
         sync_peer = self._requests.peers[download.peer]
         tip = download.tip
         if useful:
@@ -299,9 +196,7 @@ class DownloadScheduler:
 
     def candidate_peers(self, now: int, download: HeaderDownload) -> list[bytes]:
         """Return the peers that could take over the download."""
-        if not download.target:
-            return self._better_peers(now) if download is self.main else []
-        return [p for p, state in self._requests.peers.items() if p not in download.tried and state.backoff_end <= now]
+        return self._better_peers(now) if download is self.main else []
 
     def _suspend_main(self, now: int, download: HeaderDownload) -> None:
         """Suspend the main download, so that another gets a turn. It keeps its progress, but folds older headers."""
@@ -329,61 +224,20 @@ class DownloadScheduler:
         """Return the waiting downloads that hold more than their last header."""
         return [download for download in self.waiting.values() if len(download.held) > 1]
 
-    def _after_fetch(self, now: int, download: HeaderDownload, useful: int) -> None:
-        """End, continue or reassign a fetch. A branch that forks `deep` below our head is left to the main download."""
-        if self._is_stored_or_queued(download.target) or (download.ended and download.deep):
-            self.fetches.pop(download.target, None)
-        elif useful and not download.ended and download.taken < self._limits.fetch_headers_max:
-            is_in_queue = download.tip is not None and download.tip.hash in self._queue
-            is_ahead = download.queued or not is_in_queue or len(self._queue) <= self._limits.fetch_gap
-            if download.held or (is_ahead and not (self.main is not None and self.is_catching_up(now))):
-                self._continue(now, download)
-            else:  # another download is ahead on this branch, and to follow it would fetch all its headers again
-                del self.fetches[download.target]
-                self._defer(download.owner, download.target)
-        else:
-            if download.lost:
-                # The peer's branch leaves ours below our final block, and the peer will stay on it for a while.
-                self._requests.peers[download.peer].failed(now, self._limits)
-            elif download.ended and download.barren:
-                self._requests.peers[download.peer].back_off_briefly(now, self._limits)
-            self._reassign_fetch(now, download)
-
     def on_timeout(self, now: int, download: HeaderDownload) -> None:
-        """Handle a download's timeout; a fetch continues with another peer."""
+        """Handle a download's timeout."""
+        self._follows_timeout = True
         if download is self.main and download.is_long:
             self._suspend_main(now, download)
         elif download is self.main:
             self.main, download.held = None, []  # a late answer begins anew
-        elif self.fetches.get(download.target) is download:
-            self._reassign_fetch(now, download)
 
     def abandon(self, now: int, peer: bytes) -> None:
-        """End the peer's main download and move its fetches to other peers."""
+        """End the peer's main download."""
         self.waiting.pop(peer, None)
         if self.main is not None and self.main.peer == peer:
             self._requests.drop(self.main)  # closes its open request
             self.main = None
-        for download in list(self.fetches.values()):
-            if download.peer == peer:
-                self._requests.drop(download)
-                self._reassign_fetch(now, download)
-
-    def _reassign_fetch(self, now: int, download: HeaderDownload) -> None:
-        """Ask another peer for the fetch, or give it up."""
-        if self.is_catching_up(now):
-            self.fetches.pop(download.target, None)
-            self._defer(download.owner, download.target)
-            return
-        download.tried[download.peer] = None  # an ordered set of the peers that have failed this fetch
-        download.restart()  # forgets the tip and the held headers, but not `taken`
-        download.ended = download.lost = False
-        others = [p for p, one in self._requests.peers.items() if p not in download.tried and one.backoff_end <= now]
-        if not others or len(download.tried) >= self._limits.fetch_peers_max:
-            self.fetches.pop(download.target, None)
-            return
-        download.peer = self._random.choice(others)
-        self._ask_headers(now, download)
 
     def _continue(self, now: int, download: HeaderDownload) -> None:
         """Request the download's next headers, or, if the queue lacks room, leave it `paused` until `resume`."""
@@ -398,18 +252,19 @@ class DownloadScheduler:
         # A locator lists hashes that we know, newest first. The peer answers from the first one that it has too.
         newest_hashes = self._queue.locator() if download.tip is None else (download.tip.hash,)
         locator = make_locator(self._chain, *newest_hashes)
-        if self._lacks_proof and download.tip is None and not download.target:
+        if self._lacks_proof and download.tip is None:
             # Start at the final block, so that the answer has the missing certificates of the stored blocks above it.
             locator = (self._chain.finalized.hash,)
         download.paused = False
         # `open` registers the request and its deadline. `hashes` is only for requests of bodies.
         download.request = request_id = self._requests.open(now, download.peer, download, hashes={}, locator=locator)
         count = min(self._requests.peers[download.peer].header_batch, self._limits.headers_per_request)
-        if download.target and not download.taken:
-            # A short first answer suffices for a target near our head. For a distant one, more headers would only
-            # repeat the main download.
+        if download.tip is None and self._follows_timeout and not self.is_catching_up(now):
+            # On a slow line a full answer takes seconds, in each of which another peer would be asked for the same
+            # headers. A short one soon shows that this is a catch-up, which stops that.
             count = min(count, self._limits.fetch_gap)
-        self._requests.out.append(Ask(download.peer, GetHeaders(request_id, locator, count, download.target)))
+        self._follows_timeout = False
+        self._requests.out.append(Ask(download.peer, GetHeaders(request_id, locator, count)))
 
     @property
     def _lacks_proof(self) -> bool:
@@ -438,12 +293,9 @@ class DownloadScheduler:
         return header.number > self._chain.finalized.number and self._ends_term(header)
 
     def resume(self, now: int) -> None:
-        """Resume downloads that a full queue paused, once it is half empty."""
-        if len(self._queue) > self._limits.headers_max // 2:
-            return
-        for download in ([self.main] if self.main is not None else []) + list(self.fetches.values()):
-            if download.paused:
-                self._ask_headers(now, download)
+        """Resume the download that a full queue has paused, once that is half empty."""
+        if self.main is not None and self.main.paused and len(self._queue) <= self._limits.headers_max // 2:
+            self._ask_headers(now, self.main)
 
     def start(self, now: int) -> None:
         """Start a main download with a peer that claims more, if none runs and the queue has room."""
@@ -455,8 +307,19 @@ class DownloadScheduler:
         # not the best, another download follows.
         better = self._better_peers(now)
         if better:
-            peer = self._random.choice([p for p in better if p != self._last_main_peer] or better)
+            peer = self._next_peer([p for p in better if p != self._last_main_peer] or better)
             self._last_main_peer = b""
             self.main = self.waiting.pop(peer, None) or HeaderDownload(peer)
             self.main.turn, self.main.turn_since = self.main.taken, now
             self._ask_headers(now, self.main)
+
+    def _next_peer(self, candidates: list[bytes]) -> bytes:
+        """Choose the peer of the next turn. A voting node gives at least every other turn to a validator (RELAY-21).
+
+        Other ids are free, and could take nearly all turns. They still get some, since the validators may have changed.
+        """
+        validators = self._patience.seats() if self._patience.votes() else {}
+        preferred = [peer for peer in candidates if peer in validators] if self._is_validator_next else []
+        peer = self._random.choice(preferred or candidates)
+        self._is_validator_next = peer not in validators
+        return peer

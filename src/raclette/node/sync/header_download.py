@@ -10,8 +10,8 @@ The *main download* follows a peer's head. Its headers qualify:
 - with *certificates* (a quorum's signatures that make a block final), at once, since each must bring its own;
 - with certificates and terms, once they or a descendant are proven final (`_is_proof`).
 
-A *fetch* downloads the branch of one `target` block that the consensus engine needs. Its headers qualify at once,
-unless they fork deep below our head (`is_deep_fork`).
+A *fetch* downloads the branch of one `target` block. Its headers are checked and held in the same way, but never
+released: they may be invented, so they stay with the fetch (`fetches`).
 
 A *term* is the period of one validator set. It ends with a *border* block, above which that set makes only empty
 *fillers*, or by a *reset*, the operator's order to end it at an ordinary block. TERM-n are rules of spec/terms.md.
@@ -67,7 +67,7 @@ def _check_number(header: Header, parent: Header) -> None:
 
 @dataclass
 class HeaderDownload:
-    """The state of one download. `request`, `paused`, `tried`, `turn*` and `owner` serve only its scheduling."""
+    """The state of one download. `request`, `paused` and `turn*` serve only its scheduling."""
 
     peer: bytes
     target: bytes = b""  # the hash of the block to fetch; empty in the main download
@@ -95,9 +95,10 @@ class HeaderDownload:
     ended: bool = False
     # Whether the fetched branch leaves ours below our last final block, so that it can never be adopted.
     lost: bool = False
-    # The branch forks so far below our head that even a fetch must outweigh ours (`is_deep_fork`).
+    # The branch forks so far below our head that no fetch may follow it (`is_deep_fork`).
     deep: bool = False
-    tried: dict[bytes, None] = field(default_factory=dict)  # an ordered set of the peers that failed this fetch
+    # In a fetch: the height up to which a certificate or a reset proves the held headers.
+    proven_height: int = 0
     # Headers put into the queue by the last answer.
     queued: list[Header] = field(default_factory=list)
     # (header, certificate) of stored blocks whose certificate the engine must still get. Sync delivers and clears them.
@@ -110,8 +111,6 @@ class HeaderDownload:
     # measures from these how long the peer has had its turn.
     turn: int = 0
     turn_since: int = 0
-    # The peer that named the target. The fetch counts towards that peer's limit `fetches_per_peer`.
-    owner: bytes = b""
 
     @property
     def is_long(self) -> bool:
@@ -128,7 +127,7 @@ class HeaderDownload:
         """Forget what was held and weighed: the next answer begins anew."""
         self.held, self.noted, self.marks = [], [], deque()
         self.released, self.tip, self.fork = False, None, None
-        self.gain = self.own_gain = self.fork_gain = self.weighed = 0
+        self.gain = self.own_gain = self.fork_gain = self.weighed = self.proven_height = 0
 
 
 class HeaderCheck:
@@ -190,7 +189,7 @@ class HeaderCheck:
                 held.clear()
                 self._weigh_from(download, parent)
             is_stored = self._chain.header(header.hash) is not None
-            if not is_stored and header.hash not in self._queue:
+            if not is_stored and (download.target or header.hash not in self._queue):
                 if not self._admits(now, download, header, certificate, parent, lookup):
                     download.ended = True
                     break
@@ -224,7 +223,10 @@ class HeaderCheck:
         download.taken += useful
         has_advanced = old_tip is None or download.tip is None or download.tip.number > old_tip.number
         download.barren += 1  # before `_release`, which resets it if a second pass begins
-        self._release(download, proof)
+        if not download.target:
+            self._release(now, download, proof)
+        elif proof is not None:
+            download.proven_height = proof.number
         if download.queued or download.proven:
             download.barren = 0
         # An answer that ends no higher than the previous one counts only if it brought something new without a restart.
@@ -285,25 +287,22 @@ class HeaderCheck:
         if certificate and self._engine().needs_certificate:
             self._engine().check_certificate(header, certificate)
 
-    def _release(self, download: HeaderDownload, proof: Header | None) -> None:
+    def _release(self, now: int, download: HeaderDownload, proof: Header | None) -> None:
         """Put into the queue what may be fetched now. `proof` is the answer's last header that proves its ancestors."""
-        self._queue_matching_spans(download)
+        self._queue_matching_spans(now, download)
         if download.marks:
             return  # the second pass is still under way
         # `count` is the number of held headers that qualify: those up to the proof, or else all or none.
-        if self._ends_term is not None and not download.target:
+        if self._ends_term is not None:
             count = 0 if proof is None else sum(header.number <= proof.number for header, _ in download.held)
             download.released = count == len(download.held) and not download.noted
         else:
-            download.released = download.released or self._needs_no_weight(download) or self._is_heavier(download)
+            download.released = download.released or self._engine().needs_certificate or self._is_heavier(download)
             count = len(download.held) if download.released else 0
         if count and download.noted:  # their ancestors were dropped, and must be queued first
             self._start_second_pass(download, count)
         elif count:
-            self._enqueue(download, count)
-        elif download.target and download.held:
-            # A fetch does not wait for more weight; such a branch is left to the main download.
-            download.ended, download.held = True, []
+            self._enqueue(now, download, count)
         elif len(download.held) >= self._limits.headers_max:
             # Too many headers wait, so go on as a first pass. Give up if even their noted hashes become too many.
             span = self._limits.headers_max // 2
@@ -312,17 +311,13 @@ class HeaderCheck:
         if proof is not None:
             self._queue.prove(proof.hash)  # marks the block and its queued ancestors as decided
 
-    def _needs_no_weight(self, download: HeaderDownload) -> bool:
-        """Return whether the download's blocks may be fetched regardless of weight."""
-        return self._engine().needs_certificate or (bool(download.target) and not download.deep)
-
-    def _enqueue(self, download: HeaderDownload, count: int) -> None:
+    def _enqueue(self, now: int, download: HeaderDownload, count: int) -> None:
         """Move the first `count` held headers into the queue. End the download if their parent has been dropped."""
         for header, certificate in download.held[:count]:
             if self._lacks(header.parent_hash):
                 download.ended = True  # queueing it would leave a gap, which later downloads would never fill
             elif self._lacks(header.hash):
-                self._queue.add(header, certificate, download.peer)
+                self._queue.add(now, header, certificate, download.peer)
                 download.queued.append(header)
         # The last released header is the parent of those that stay held.
         download.fork, _ = download.held[count - 1]
@@ -344,14 +339,14 @@ class HeaderCheck:
         # Rewind, so that the next request continues after the fork.
         download.tip, download.gain, download.barren = download.fork, download.fork_gain, 0
 
-    def _queue_matching_spans(self, download: HeaderDownload) -> None:
+    def _queue_matching_spans(self, now: int, download: HeaderDownload) -> None:
         """Queue the spans that end as noted (second pass). If the peer has changed its branch, weigh it anew."""
         while download.marks:
             hashes = [header.hash for header, _ in download.held]
             if download.marks[0] not in hashes:
                 break
             span_end = download.marks.popleft()
-            self._enqueue(download, hashes.index(span_end) + 1)
+            self._enqueue(now, download, hashes.index(span_end) + 1)
             download.released = not download.marks
             if self._ends_term is not None:
                 # The first pass has proven every span, but the saved certificate belongs only to the last.

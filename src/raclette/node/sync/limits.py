@@ -2,19 +2,21 @@
 
 Sync catches up from peers that may be slow or lie, so these limits bound the time and memory that a peer can cost.
 
-Headers come first. The one *main download* follows a peer that claims a better head; such peers take *turns*. A *fetch*
-downloads one block that the *engine* (the consensus protocol) needs, with its ancestors. A header has three stages:
+Headers come first. The one *main download* follows a peer that claims a better head; such peers take *turns*. Its
+headers have three stages:
 
 1. *Held* by its download, until its branch *qualifies*. Under proof of work, the branch must outweigh ours. In
    protocols with *certificates* (a quorum's signatures), the header or a descendant must come with a certificate.
-   A fetched branch qualifies at once, unless it forks far below our head.
-2. *Queued* in the one queue of all downloads, while the body is requested from any peer that may have it.
+2. *Queued*, while the body is requested from any peer that may have it.
 3. *Imported* with its body, in the chain's order.
 
 A branch too long to hold is *folded*: of each *span* of `headers_max / 2` headers, only the last hash is noted. Once
 the branch qualifies, it is downloaded again and checked against those hashes.
 
-With the defaults, an unanswered request has this timeline:
+A *fetch* gets one block that the *engine* (the consensus protocol) needs, with its ancestors. It uses one peer, and
+neither the queue nor these stages (`fetches`).
+
+With the defaults, an unanswered request of the main download has this timeline:
 
 - After 1 s (`overtake_ticks`), a faster peer, if there is one, is asked instead. A late answer is still used.
 - Otherwise the request expires after 4 s (`deadline`), and its peer *rests*: gets no new work (`backoff_first`).
@@ -35,7 +37,8 @@ from raclette.primitives.units import KIBIBYTE, MEBIBYTE, MILLISECOND, MINUTE, S
 class SyncLimits:
     """Limits of sync. Delays and ages are in nanoseconds."""
 
-    # The time for an answer with headers or bodies. It allows for a slow round trip and a slow disk.
+    # The time for an answer with headers or bodies. It allows for a slow round trip and a slow disk. It is also the
+    # shortest *patience*, for which a block is left to one source (`patience.Patience`).
     deadline: Nanoseconds = 4 * SECOND
     # The period of the one timer that ages all requests, and the unit of the fields named `*_ticks`.
     tick: Nanoseconds = SECOND // 2
@@ -46,9 +49,8 @@ class SyncLimits:
     # A peer that has kept a request waiting for `overtake_ticks` is the last choice for this long, or until it
     # answers quickly. Despite the name, the peer does not rest.
     slow_rest: Nanoseconds = 2 * MINUTE
-    # Bounds two waits, which a peer could otherwise prolong for ever by flooding us or by sending slowly: (1) the ticks
-    # for which a request's clocks stop, see the timeline above; (2) the ticks for which sync puts off requesting a body
-    # that is already arriving outside sync. If too low, an overloaded node blames honest peers.
+    # The most ticks for which a request's clocks stop, see the timeline above, and the longest patience. If too low, an
+    # overloaded node blames honest peers.
     unheard_ticks: int = 60
     # An answer is slow if it takes this much longer than its peer's round trip. Requests for headers to that peer then
     # stop growing towards `headers_per_request`, and another peer may take over the main download. No request is taken
@@ -93,21 +95,16 @@ class SyncLimits:
     bytes_ahead_max: int = 64 * MEBIBYTE
     # Body requests under way with one peer: one travels while the next is prepared.
     requests_per_peer: int = 2
-    # The most fetches, active or *deferred* (waiting to start), in total and per peer that named the block. At the
-    # total, a new fetch may evict a deferred one: first of a non-validator, then of the peer that has most.
-    fetches_max: int = 32
+    # The most wanted blocks on the list of one peer that has named them.
     fetches_per_peer: int = 8
-    # The most active fetches: enough for two competing heads and an ancestor of each.
-    fetches_at_once: int = 4
-    # The distance in blocks that counts as far behind. (1) While the queue or one download has more headers, new
-    # fetches are deferred, since the main download brings their blocks. (2) A fetch first requests at most this many
-    # headers. (3) While more decided blocks are queued, votes further above our head are useless (`Sync.ceiling`).
+    # The distance in blocks that counts as far behind. (1) While the queue has more headers, named blocks are left to
+    # the main download, unless that fails to bring this many in one pace. (2) A fetch requests this many headers at
+    # once. (3) While more decided blocks are queued, votes further above our head are useless (`Sync.ceiling`).
     fetch_gap: int = 32
-    # At this interval one deferred fetch starts anyway, lest a stalled main download withhold a block to vote on.
-    fetch_pause: Nanoseconds = 1 * SECOND
-    # Peers that one fetch asks for headers before it is given up.
+    # Peers that are asked for a named block before it is given up, until the engine asks for it again.
     fetch_peers_max: int = 4
-    # The most headers of one fetch. A longer gap is left to the main download, which first checks the branch's weight.
+    # The most headers that a fetch takes without importing a certified block. A longer run is left to the main
+    # download, which first checks the branch's weight or proof.
     fetch_headers_max: int = 1_024
     # Blocks remembered as invalid, and for how long: they are not checked repeatedly, and a mistake of ours is not
     # permanent.
@@ -120,8 +117,7 @@ class SyncLimits:
     bytes_like_a_block: int = 8 * KIBIBYTE
     # Times that each peer that may have a body is asked for it, before the block and its descendants leave the queue.
     rounds_max: int = 3
-    # The remaining fields have no effect. Stored replay files name them, and would be refused without them.
-    orphans_max: int = 256
-    orphan_bytes_max: int = 32 * MEBIBYTE
-    orphans_per_peer: int = 32
-    orphan_age: Nanoseconds = 10 * MINUTE
+
+    def import_work(self, body_bytes: int) -> int:
+        """Estimate the cost of importing a block, in the unit of `imports_at_once`."""
+        return 1 + body_bytes // self.bytes_like_a_block

@@ -3,10 +3,14 @@
 A node that is behind must get blocks from peers that may be slow or lie. Each block passes three stages:
 
 1. Header. `_downloads` chooses whom to ask. Its *main download* follows one peer whose unverified status *claims* a
-   better head, and is `waiting` while another peer has a turn. A *fetch* follows one `target` block. `_check` validates
-   the headers; they are `held` until their branch has enough weight or proof, and then `released` into `_queue`.
+   better head, and is `waiting` while another peer has a turn. `_check` validates the headers; they are `held` until
+   their branch has enough weight or proof, and then `released` into `_queue`.
 2. Body. `_ask_bodies` requests it from any peer that may have it, and `bodies` checks it against the header.
 3. Import. `_import_ready` emits `Import`, parents first, and the node reports back with `imported` or `failed`.
+
+These stages share one queue, in which a liar's data can stand before an honest peer's. So beside them run `_fetches`,
+each private to one peer. `_starter` begins them for the blocks that the engine needs, and whenever the stages have
+*stalled* by the clock of `_patience`, for whatever reason (rule 6 of spec/relay.md).
 
 Only a `Penalise` effect costs a peer score, and slowness causes none. Besides, a peer (`SyncPeer`) can be:
 
@@ -26,18 +30,21 @@ order. It ends with `_finish_event`, which starts whatever the event has made po
 `mark` labels a rare branch that randomised tests must reach.
 """
 
-from collections.abc import Callable, Collection, Container, Sequence
+from collections.abc import Callable, Collection, Container, Mapping, Sequence
 
 from raclette.chain.block import Block
 from raclette.chain.roots import ordered_root
 from raclette.engine.contract import ChainView, Engine
 from raclette.engine.effects import SetTimer
-from raclette.node.sync.download_scheduler import DEFERRED_TIMER, DownloadScheduler
+from raclette.node.sync.download_scheduler import DownloadScheduler
 from raclette.node.sync.effects import Ask, Import, Penalise
+from raclette.node.sync.fetch_starter import FetchStarter
+from raclette.node.sync.fetches import Fetches
 from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, Bodies, GetBodies, Headers
-from raclette.node.sync.peers import HEADERS_FIRST, ROUND_TRIP_MAX, SyncPeer
+from raclette.node.sync.patience import Patience
+from raclette.node.sync.peers import ROUND_TRIP_MAX, Claim, SyncPeer
 from raclette.node.sync.queue import BlockQueue, State, Wanted, as_block
 from raclette.node.sync.requests import TICK_TIMER, Effects, Request, Requests
 from raclette.node.view import SyncProgress
@@ -64,14 +71,19 @@ class Sync:
         total_weight: Callable[[], int],
         limits: SyncLimits | None = None,
         root: Callable[[Sequence[bytes]], bytes] = ordered_root,
-        is_arriving: Callable[[bytes], bool] = lambda block_hash: False,
+        *,
+        arriving_from: Callable[[bytes], bytes | None] = lambda block_hash: None,
         assembled: Callable[[bytes], Block | None] = lambda block_hash: None,
+        seats: Callable[[], Mapping[bytes, int]] = dict,
+        votes: Callable[[], bool] = lambda: False,
     ) -> None:
         """Set up sync; `total_weight()` returns the fork-choice weight of our head.
 
-        `is_arriving(hash)` tells whether a body is on its way outside sync; `assembled` returns one that has come.
+        `arriving_from(hash)` returns the validator whose compact block is on its way outside sync, and `assembled` such
+        a block that has come. `seats()` returns each validator's voting weight, and `votes()` whether this node is a
+        validator that signs.
         """
-        self._is_arriving, self._assembled = is_arriving, assembled
+        self._arriving_from, self._assembled = arriving_from, assembled
         self.limits = limits or SyncLimits()
         self._chain = chain
         self._engine = engine
@@ -84,8 +96,22 @@ class Sync:
         # Both are shared with `_requests`. `_out` collects the effects of the current event.
         self._peers, self._out = self._requests.peers, self._requests.out
         self._check = HeaderCheck(chain, engine, self._queue, self.limits)
-        self._downloads = DownloadScheduler(
-            chain, engine, random, total_weight, self.limits, queue=self._queue, requests=self._requests
+        limits, queue, requests = self.limits, self._queue, self._requests
+        self._patience = patience = Patience(chain, limits, self._peers, seats, votes)
+        self._downloads = DownloadScheduler(chain, engine, random, total_weight, limits, queue, requests, patience)
+        self._fetches = fetches = Fetches(
+            chain, engine, limits, requests, patience, root=root, is_coming=self._is_coming, assembled=assembled
+        )
+        self._starter = FetchStarter(
+            chain,
+            engine,
+            random,
+            total_weight,
+            limits,
+            peers=self._peers,
+            queue=queue,
+            fetches=fetches,
+            patience=patience,
         )
         self._retry_at: int | None = None  # when the timer `RETRY` fires; None if it is not set
         # Imports left until `IMPORT_TIMER` refills the budget; a large block counts as several. The timer has no delay,
@@ -126,8 +152,8 @@ class Sync:
         return self._queue.highest()
 
     def wants_blocks(self) -> bool:
-        """Return whether any checked header lacks its block. Unlike `highest`, this scans nothing."""
-        return len(self._queue) > 0
+        """Return whether any checked header lacks its block. Unlike `highest`, this also counts fetches."""
+        return len(self._queue) > 0 or self._fetches.lacks_bodies()
 
     def known_height(self) -> int:
         """Return the height of the highest missing block that has evidence; 0 if there is none.
@@ -179,7 +205,12 @@ class Sync:
 
     def awaits(self, block_hash: bytes) -> bool:
         """Return whether a child of this block is being fetched, so that the block must be kept."""
-        return self._queue.has_child(block_hash) or self._downloads.continues_from(block_hash)
+        is_main = self._queue.has_child(block_hash) or self._downloads.continues_from(block_hash)
+        return is_main or self._fetches.continues_from(block_hash)
+
+    def delays(self, now: int) -> dict[bytes, int]:
+        """Return the validators that have recently kept this node waiting, each with the time (ns)."""
+        return self._patience.delays(now)
 
     def ceiling(self) -> int | None:
         """Return the height above which consensus votes are useless to us; None unless far behind decided blocks."""
@@ -193,8 +224,8 @@ class Sync:
             "wanted": len(self._queue),
             "held": len(self._downloads.main.held) if self._downloads.main else 0,
             "waiting": len(self._downloads.holding()),
-            "fetches": len(self._downloads.fetches),
-            "put_off": len(self._downloads.deferred),
+            "fetches": len(self._fetches.running),
+            "named": self._starter.named.longest(),
             "requests": len(self._requests),
         }
 
@@ -211,8 +242,11 @@ class Sync:
         if lost is None:
             return ()
         for request in lost:
-            self._queue.put_back(request.hashes)
-        self._downloads.abandon(now, peer)
+            if not request.is_for_fetch:
+                self._queue.put_back(request.hashes)
+        self._abandon(now, peer)
+        if peer not in self._patience.seats():
+            self._starter.named.disown(peer)
         return self._finish_event(now)
 
     def status(
@@ -222,7 +256,7 @@ class Sync:
         sync_peer = self._peers.get(peer)
         if sync_peer is None:
             return ()
-        sync_peer.record_status((head_hash, height, weight, final))
+        sync_peer.record_status(Claim(head_hash, height, weight, final))
         sync_peer.first = first
         return self._finish_event(now, sync_peer)
 
@@ -234,7 +268,7 @@ class Sync:
         """
         self._queue.clear()
         for peer, sync_peer in self._peers.items():
-            self._downloads.abandon(now, peer)
+            self._abandon(now, peer)
             sync_peer.delivered()
             # Of the wait before this peer may serve a main download, only an explicit pause remains.
             sync_peer.doubted_until, sync_peer.main_download_from = now, sync_peer.paused_until
@@ -243,8 +277,8 @@ class Sync:
     # Block requests
 
     def fetch(self, now: int, peer: bytes, block_hash: bytes) -> Effects:
-        """Get this block and its missing ancestors, from `peer` first. Ignored if under way, or beyond the bounds."""
-        self._downloads.fetch(now, peer, block_hash)
+        """Get this block and its missing ancestors, from `peer` first. It is given up if no peer brings it."""
+        self._starter.want(peer, block_hash)
         return self._finish_event(now)
 
     # Answers
@@ -255,7 +289,8 @@ class Sync:
         if not self._requests.count_answer(peer):
             return self._finish_event(now)
         request = self._requests.answered(answer.request, peer, bodies=False)
-        if request is None or request.download is None:  # it matches no known request for headers
+        # It matches no known request for headers, or that of a fetch that has expired.
+        if request is None or request.download is None or (request.is_for_fetch and request.late):
             return self._finish_event(now)
         download = self._attach_answer(request, request.download)
         if len(answer.items) > HEADERS_PER_REQUEST_MAX:
@@ -267,7 +302,9 @@ class Sync:
             self._punish(now, peer, fault.reason)
             return self._finish_event(now)
         quickly = self._peers[peer].note_answer(now - request.asked, self.limits)
-        self._peers[peer].adapt_header_batch(len(answer.items), quickly=quickly)
+        self._peers[peer].note_headers_time(useful_headers, now - request.asked, self.limits)
+        if quickly and (download.queued or download.held):
+            self._note_delays(now, peer)
         # `accept` has left two lists in the download: `proven` has stored blocks with their newly received
         # certificates, and `queued` the headers that it has added to the queue.
         for header, certificate in download.proven:
@@ -278,19 +315,19 @@ class Sync:
         if download.proven:
             self._note_proven(now, peer, first=download.proven[0][0].number, last=download.proven[-1][0].number)
         download.proven = []
-        if not download.target:  # only a fetch has a target block; this download follows the peer's head
-            self.useful_answers += bool(download.queued)
-            self._peers[peer].note_new_headers(len(download.queued))
-        # A fetch also queues headers with neither proof nor enough weight, which a liar can invent.
-        proven = [header for header in download.queued if not download.target or self._is_decided(header.hash)]
-        self._downloads.note_queued(now, peer, len(proven))
+        if download.target:
+            self._fetches.after_headers(now, self._fetches.running[peer], useful_headers)
+            return self._finish_event(now)
+        self.useful_answers += bool(download.queued)
+        self._peers[peer].adapt_header_batch(len(answer.items), quickly=quickly)
+        self._peers[peer].note_new_headers(len(download.queued))
+        self._downloads.note_queued(now, peer, len(download.queued))
         for header in download.queued:
             wanted = self._queue.get(header.hash)
             # An empty block needs no body, so it is complete as soon as it is queued.
             if wanted is not None and wanted.state is State.HERE:
                 self._import_ready(header.parent_hash)
-        # Continue the download only if it is still running, as the main one or as a fetch.
-        if download is self._downloads.main or self._downloads.fetches.get(download.target) is download:
+        if download is self._downloads.main:
             self._downloads.after_answer(now, download, useful_headers, quickly=quickly)
         else:
             self._downloads.limit_waiting(now)  # a late answer may have extended a waiting download
@@ -313,8 +350,8 @@ class Sync:
             download.request = None
             return download
         mark("late-headers")
-        restarted = HeaderDownload(request.peer, download.target, owner=download.owner)
-        if not download.target and self._downloads.main is None:
+        restarted = HeaderDownload(request.peer)
+        if self._downloads.main is None:
             self._downloads.main = restarted
         return restarted
 
@@ -323,9 +360,18 @@ class Sync:
         if not self._requests.count_answer(peer):
             return self._finish_event(now)
         request = self._requests.answered(answer.request, peer, bodies=True)
-        if request is None:
-            return self._finish_event(now)
-        missing = dict(request.hashes)
+        if request is not None and not request.is_for_fetch:
+            self._take_queued_bodies(now, request, answer)
+        elif request is not None and not request.late:
+            try:
+                if delivered := self._fetches.take_bodies(now, request, answer):
+                    self._note_bodies_time(now, request, delivered[0])
+            except PeerFault as fault:
+                self._punish(now, peer, fault.reason)
+        return self._finish_event(now)
+
+    def _take_queued_bodies(self, now: int, request: Request, answer: Bodies) -> None:
+        peer, missing = request.peer, dict(request.hashes)
         sync_peer = self._peers[peer]
         # `delivered` includes bodies that we no longer need; `is_useful` feeds `useful_answers`.
         delivered, is_useful = 0, False
@@ -357,21 +403,35 @@ class Sync:
             for left in filter(None, map(self._queue.get, missing)):
                 left.refused.pop(peer, None)
         if delivered:
-            sync_peer.note_answer(now - request.asked, self.limits)
+            self._note_bodies_time(now, request, answer.items[0][0])
             sync_peer.note_bodies(sum(request.hashes.values()) - sum(missing.values()), now - request.asked)
         elif any(self._must_have(peer, wanted) for wanted in map(self._queue.get, missing) if wanted is not None):
             mark("no-bodies")
             self._out.append(Penalise(peer, "no-bodies"))
             sync_peer.failed(now, self.limits)
-        return self._finish_event(now)
+
+    def _note_bodies_time(self, now: int, request: Request, first_hash: bytes) -> None:
+        """Time an answer with bodies. A quick one shows that any long wait for another validator was its doing."""
+        if self._peers[request.peer].note_answer(now - request.asked, self.limits):
+            self._note_delays(now, request.peer)
+            wanted, sender = self._queue.get(first_hash), self._arriving_from(first_hash)
+            if wanted is not None and sender is not None:
+                self._patience.note_delay(now, sender, since=wanted.queued_at)
+
+    def _note_delays(self, now: int, quick_peer: bytes) -> None:
+        for request in self._requests:
+            if request.peer != quick_peer:
+                self._patience.note_delay(now, request.peer, since=request.asked)
 
     # Results of imports
 
     def imported(self, now: int, *block_hashes: bytes) -> Effects:
         """Note that these blocks have entered the tree, from any source."""
+        is_overdue = self._patience.waited(now) >= self.limits.deadline
         for block_hash in block_hashes:
             self._queue.remove(block_hash)
-            self._downloads.fetches.pop(block_hash, None)
+            self._fetches.imported(block_hash, is_overdue=is_overdue)
+            self._starter.named.remove_everywhere(block_hash)
         for block_hash in block_hashes:
             self._import_ready(block_hash)
         return self._finish_event(now)
@@ -381,27 +441,37 @@ class Sync:
 
         With a `reason` it is invalid and its source is penalised; without one it was early or no longer wanted.
         """
-        wanted = self._queue.get(block_hash)
-        if wanted is None:
+        wanted, fetch = self._queue.get(block_hash), self._fetches.importing.get(block_hash)
+        # The source of each failed copy -> the blocks that are dropped with it.
+        dropped: dict[bytes, set[bytes]] = {}
+        if fetch is not None:
+            dropped[fetch.peer] = {header.hash for header, _ in fetch.download.held}
+            self._fetches.end(fetch.peer)
+            # Without certificates, the engine would judge another peer's copy alike.
+            if fetch.owner is not None and not self._engine().needs_certificate:
+                self._starter.named.remove(fetch.owner, fetch.download.target)
+        # A fetch may have brought a true block with a forged certificate, which says nothing about the queue's copy.
+        if wanted is not None and (fetch is None or wanted.state is State.IMPORTING or reason is not None):
+            dropped[wanted.source] = {one.header.hash for one in self._queue.remove_branch(block_hash)}
+        if not dropped:
             return ()
-        dropped = self._queue.remove_branch(block_hash)
         if reason is not None:
-            self.invalid_branch = {one.header.hash for one in dropped}
+            self.invalid_branch = set[bytes]().union(*dropped.values())
             mark("invalid-block-from-sync")
             self._check.mark_invalid(now, block_hash)
-            self._punish(now, wanted.source, reason)
-        elif wanted.source in self._peers:
-            mark("block-not-taken")
-            self._peers[wanted.source].back_off_briefly(now, self.limits)
+            self._starter.named.remove_everywhere(block_hash)
+        for source in dropped:
+            if reason is not None:
+                self._punish(now, source, reason)
+            elif source in self._peers:
+                mark("block-not-taken")
+                self._peers[source].back_off_briefly(now, self.limits)
         return self._finish_event(now)
 
     def fired(self, now: int, name: str, unheard: Container[bytes] = (), moving: Collection[bytes] = ()) -> Effects:
         """Handle a timer. The peers in `unheard` have frames queued at the gate, and those in `moving` a busy link."""
         if name == RETRY:
             self._retry_at = None
-        elif name == DEFERRED_TIMER:
-            # Fetches are deferred while the node is far behind. This timer starts one of them anyway.
-            self._downloads.start_deferred(now, timer_fired=True)
         elif name == IMPORT_TIMER:
             self._import_budget = self.limits.imports_at_once
             ready, self._paused_parents = self._paused_parents, {}
@@ -411,12 +481,15 @@ class Sync:
             # One tick of the deadlines. Reassign the expired requests, and those that a faster peer can take over.
             for request in self._requests.tick(now, unheard, moving):
                 self._reassign(now, request)
-            for request in self._requests.overtake(now, lambda request: self._has_faster(now, request, unheard)):
+            for request in self._requests.overtake(now, lambda one: self._has_faster(now, one, unheard, moving)):
                 self._reassign(now, request)
                 self._ask_bodies(now)  # so that the faster peer no longer counts as idle
         return self._finish_event(now)
 
     def _reassign(self, now: int, request: Request) -> None:
+        if request.is_for_fetch:
+            self._fetches.end(request.peer)
+            return
         self._queue.put_back(request.hashes, refused_by=request.peer)
         if request.download is not None:
             request.download.request = None
@@ -431,8 +504,10 @@ class Sync:
         If given, `changed_peer` is the only peer whose claim has changed, which spares an idle node a scan of all.
         """
         position = self._chain.head.hash, self._chain.finalized.number
-        if self._downloads.is_idle(changed_peer if position == self._idle_at else None):
+        is_fetching = self._fetches.running or self._starter.named
+        if not is_fetching and self._downloads.is_idle(changed_peer if position == self._idle_at else None):
             self._start_height, self._idle_at = None, position
+            self._patience.expect_nothing()
             return self._requests.take_effects()
         self._idle_at = None
         for sync_peer in self._peers.values():
@@ -441,14 +516,38 @@ class Sync:
         # TERM-35: headers above `border`, the last block of a validator set, can be checked only after its import.
         if self._check.border not in self._queue:
             self._downloads.start(now)
-        self._downloads.start_deferred(now)
         self._ask_bodies(now)
+        self._run_fetches(now)
         self._schedule_wake_up(now)
         if self._downloads.main is not None and self._start_height is None:
             self._start_height = self._chain.head.number
         elif self._downloads.main is None and not len(self._queue):
             self._start_height = None
         return self._requests.take_effects()
+
+    def _run_fetches(self, now: int) -> None:
+        """Import what the fetches have brought, continue them, and start others.
+
+        While the main download is far from done, a fetch would only repeat it, and so needs a stall as its cause.
+        """
+        starter, fetches, claims = self._starter, self._fetches, self._starter.claims()
+        if not (claims or starter.named or fetches.running or len(self._queue)):
+            self._patience.expect_nothing()
+            return
+        claimed = max((claim.height for claim in claims.values()), default=0) - self._chain.head.number
+        self._patience.expect(now, missing=max(claimed, len(self._queue)))
+        self._import_fetched()
+        is_near_head = len(self._queue) <= self.limits.fetch_gap and not self._downloads.is_catching_up(now)
+        fetches.advance(now, may_begin_round=is_near_head)
+        if starter.named and is_near_head:
+            starter.start_named(now)
+        if claims or starter.named:
+            starter.take_over(now, claims)
+        if claims or starter.named or fetches.running:
+            self._set_retry_timer(now, now + self.limits.tick)
+
+    def _is_coming(self, block_hash: bytes) -> bool:
+        return block_hash in self._queue or self._arriving_from(block_hash) is not None
 
     def _ask_bodies(self, now: int) -> None:
         """Request bodies in the queue's order, while its memory limits allow and a peer is free."""
@@ -470,13 +569,13 @@ class Sync:
             self._out.append(Ask(peer, GetBodies(number, tuple(hashes))))
 
     def _awaits_arrival(self, now: int, wanted: Wanted) -> bool:
-        """Return whether to wait for a body that arrives outside sync. The wait is bounded: a peer can feign that."""
-        if len(self._queue) > AWAITED_MAX or not self._is_arriving(wanted.header.hash):
+        """Return whether to leave a body to a compact block or a fetch, for one patience since it was queued."""
+        block_hash = wanted.header.hash
+        if len(self._queue) > AWAITED_MAX:
             return False
-        if wanted.awaited_since is None:
-            wanted.awaited_since = now
-        # The bound is the extra time that a request gets while its answer may be queued at the gate.
-        if now - wanted.awaited_since >= self.limits.unheard_ticks * self.limits.tick:
+        if self._arriving_from(block_hash) is None and not self._fetches.requests_body(block_hash):
+            return False
+        if now - wanted.queued_at >= self._patience.duration():
             return False
         self._set_retry_timer(now, now + self.limits.tick)
         return True
@@ -488,12 +587,26 @@ class Sync:
         # A far peer would only hold up the import, if another sends all the bodies ahead in less than its round trip.
         best_ns = min((self._peers[peer].answer_ns or ROUND_TRIP_MAX for peer in quick), default=0)
         quick = [peer for peer in quick if self._peers[peer].round_trip <= self.limits.slow + 4 * best_ns]
+        if self._patience.votes():
+            quick = self._without_laggards(quick)
         # REP-6: once a peer has refused the body, prefer the `source`, which sent the header. Otherwise each other peer
         # in turn could delay the block by an empty answer. But do not wait for a source that is not quick to answer.
         if wanted.refused and wanted.source in quick and not self._peers[wanted.source].awaits_slow_answer:
             quick = [wanted.source]
         free = [peer for peer in quick or candidates if not self._peers[peer].is_busy(self.limits)]
         return min(free, key=lambda peer: (self._peers[peer].requests, self._peers[peer].answer_ns or 0), default=None)
+
+    def _without_laggards(self, peers: list[bytes]) -> list[bytes]:
+        """Return the validators among `peers` that are about as fast as the fastest; all peers if that is slow.
+
+        Each source can hold up the whole window by answering just in time (RELAY-21). An untried validator counts as
+        barely quick, so that a new link does not give a liar another try.
+        """
+        validators, slow = self._patience.seats(), self.limits.slow
+        times = {peer: self._peers[peer].answer_ns or slow for peer in peers if peer in validators}
+        if not times or (best_ns := min(times.values())) > slow:
+            return peers
+        return [peer for peer, answer_ns in times.items() if answer_ns <= self.limits.tick // 2 + 4 * best_ns]
 
     def _body_sources(self, now: int, wanted: Wanted) -> list[bytes]:
         """Return the available peers that may have the body."""
@@ -514,20 +627,21 @@ class Sync:
         wanted = self._queue.get(block_hash)
         return wanted is not None and self._engine().needs_certificate and (wanted.proven or bool(wanted.certificate))
 
-    def _has_faster(self, now: int, request: Request, unheard: Container[bytes]) -> bool:
+    def _has_faster(self, now: int, request: Request, unheard: Container[bytes], moving: Container[bytes]) -> bool:
         """Return whether another peer, which was not slow recently, should get this request.
 
         It must have room, and be so fast that it would have answered twice by now. Long overdue headers go to any.
         """
+        if request.is_for_fetch:
+            return False
         age, has_waited = now - request.asked, request.waited >= self.limits.overtake_ticks
         is_late = age >= self.limits.slow + self._peers[request.peer].round_trip and request.peer not in unheard
         if request.download is not None:
             peers = map(self._peers.__getitem__, self._downloads.candidate_peers(now, request.download))
             others = [peer for peer in peers if peer.slow_until <= now and peer is not self._peers[request.peer]]
-            if self._downloads.is_catching_up(now):
-                # If our own line is full, a second answer would delay both. A grown batch shows that it is not.
-                others = [peer for peer in others if peer.header_batch > HEADERS_FIRST]
-            is_late = is_late and not request.download.target
+            if self._downloads.is_catching_up(now) or (request.peer in moving and age < self.limits.deadline):
+                # If our own line is full, a second answer would delay both. Quick full batches show that it is not.
+                others = [peer for peer in others if peer.sends_headers_quickly(self.limits)]
             return any(has_waited or (is_late and not one.requests and age > 2 * one.round_trip) for one in others)
         awaited = [one for one in map(self._queue.get, request.hashes) if one is not None and one.state is State.ASKED]
         if not awaited or not (has_waited or is_late):
@@ -588,13 +702,30 @@ class Sync:
         if parent is not None and parent.state is not State.IMPORTING:
             return
         for wanted in self._queue.take_ready(parent_hash, self._import_budget):
-            self._import_budget -= self._queue.work_of(wanted)
+            self._import_budget -= self.limits.import_work(wanted.size)
             self._out.append(Import(as_block(wanted), wanted.certificate, wanted.source, wanted.proven))
         if self._import_budget <= 0:
-            if not self._paused_parents:
-                self._out.append(SetTimer(IMPORT_TIMER, 0))
-            mark("imports-paused")
-            self._paused_parents[parent_hash] = None
+            self._pause_imports(parent_hash)
+
+    def _import_fetched(self) -> None:
+        """Import the blocks that fetches have completed, within the same budget."""
+        for effect in self._fetches.take_ready(self._queue.is_importing) if self._import_budget > 0 else ():
+            self.useful_answers += bool(effect.certificate) or not self._engine().needs_certificate
+            self._import_budget -= self.limits.import_work(sum(map(len, effect.block.transactions)))
+            self._out.append(effect)
+            if self._import_budget <= 0:
+                self._pause_imports(effect.block.hash)
+                break
+
+    def _pause_imports(self, parent_hash: bytes) -> None:
+        if not self._paused_parents:
+            self._out.append(SetTimer(IMPORT_TIMER, 0))
+        mark("imports-paused")
+        self._paused_parents[parent_hash] = None
+
+    def _abandon(self, now: int, peer: bytes) -> None:
+        self._downloads.abandon(now, peer)
+        self._fetches.end(peer)
 
     def _punish(self, now: int, peer: bytes, reason: str) -> None:
         """Penalise the peer for an invalid answer, back off and end its downloads."""
@@ -604,4 +735,4 @@ class Sync:
             sync_peer.failed(now, self.limits)
             sync_peer.forget_claim()
             sync_peer.refute()
-            self._downloads.abandon(now, peer)
+            self._abandon(now, peer)

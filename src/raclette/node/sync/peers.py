@@ -19,6 +19,9 @@ our head. A peer can lose standing in five ways, several at once:
 Times are in nanoseconds on the clock of `now`; a time of 0 means no wait.
 """
 
+from typing import NamedTuple
+
+from raclette.chain.header import Header
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX
 from raclette.primitives.units import SECOND
@@ -35,8 +38,19 @@ HEADERS_MIN = 16
 # After more than this many failures in a row, a peer counts as *silent*, and a timeout resets its `patience`.
 FAILURES_BEFORE_SILENT = 2
 
-# What a status claims: head hash, height, the chain's weight for fork choice, height of the last final block.
-type Claim = tuple[bytes, int, int, int]
+
+class Claim(NamedTuple):
+    """What a status claims: the head, the chain's weight for fork choice, and the height of the last final block."""
+
+    head_hash: bytes
+    height: int
+    weight: int
+    final: int
+
+
+def gas_of(header: Header) -> int:
+    """Return the gas that stands for the size of a block's body. A block without gas counts as a whole batch."""
+    return header.gas_used or GAS_BATCH_MIN
 
 
 def _backoff_ns(failures: int, limits: SyncLimits) -> int:
@@ -45,7 +59,7 @@ def _backoff_ns(failures: int, limits: SyncLimits) -> int:
 
 
 class SyncPeer:
-    """One linked peer. Sync itself writes `first`, `requests` and `slow_until`, and raises `owed`."""
+    """One linked peer. Sync itself writes `first`, `requests`, `slow_until`, `last_fetch_at` and `owed`."""
 
     __slots__ = (
         "answer_gas",
@@ -60,10 +74,12 @@ class SyncPeer:
         "first",
         "head_hash",
         "header_batch",
+        "headers_ns",
         "height",
         "held_until",
         "is_refuted",
         "last_claim",
+        "last_fetch_at",
         "main_download_from",
         "owed",
         "owed_from_before",
@@ -106,6 +122,7 @@ class SyncPeer:
         self.failures = 0  # consecutive timeouts and bad answers
         self.backoff_end = 0
         self.slow_until = 0
+        self.last_fetch_at = 0  # when its last fetch began
         # A useful answer shortens `backoff_end`, but not below this time; see `back_off_briefly`.
         self.held_until = 0
         self.body_requests = 0  # those of its open `requests` that ask for bodies
@@ -118,6 +135,7 @@ class SyncPeer:
         self.round_trip = 0
         # Headers asked for at once: more while answers come whole and in time, fewer when they do not.
         self.header_batch = HEADERS_FIRST
+        self.headers_ns = 0  # the time for `fetch_gap` headers, by its last answer with many; 0 if unknown
         # Multiple of the normal deadline that an answer may take: above 1 for a peer that has answered late.
         self.patience = 1
 
@@ -204,7 +222,7 @@ class SyncPeer:
     def doubt_claim(self, now: int, limits: SyncLimits) -> None:
         """Hide a claim that led nowhere. It returns by itself, since a stalled chain yields no different claim."""
         if self.head_hash:  # a second call must not replace the doubted claim with the empty one
-            claim = self.head_hash, self.height, self.weight, self.final
+            claim = Claim(self.head_hash, self.height, self.weight, self.final)
             self.forget_claim()
             self.doubted, self.doubted_until = claim, now + limits.backoff_max
 
@@ -266,6 +284,18 @@ class SyncPeer:
         # Answers that were lost with an earlier link stay owed, and would keep a slow peer shunned until the mark ends.
         if 0 < self.owed - self.requests <= self.owed_from_before:
             self.slow_until = 0
+
+    def note_headers_time(self, count: int, elapsed_ns: int, limits: SyncLimits) -> None:
+        """Measure the peer's speed by an answer with `count` headers, unless they are too few to tell."""
+        if count >= HEADERS_MIN:
+            self.headers_ns = elapsed_ns * limits.fetch_gap // max(count, limits.fetch_gap)
+
+    def sends_headers_quickly(self, limits: SyncLimits) -> bool:
+        """Return whether its batch has grown, and a first batch would by now take no longer than `limits.slow`.
+
+        The growth alone says little, since a peer's first answer also sets its round trip, and so counts as quick.
+        """
+        return self.header_batch > HEADERS_FIRST and self.headers_ns * HEADERS_FIRST <= limits.slow * limits.fetch_gap
 
     def adapt_header_batch(self, count: int, *, quickly: bool) -> None:
         """Double the header batch if a quick answer's `count` filled it; cap it after a slow answer."""

@@ -22,7 +22,7 @@ from enum import Enum
 from raclette.chain.block import Block
 from raclette.chain.header import EMPTY_ROOT, Header
 from raclette.node.sync.limits import SyncLimits
-from raclette.node.sync.peers import GAS_BATCH_MIN
+from raclette.node.sync.peers import gas_of
 
 
 class State(Enum):
@@ -38,12 +38,12 @@ class Wanted:
     """A block whose header has been checked, and that is not imported yet."""
 
     __slots__ = (
-        "awaited_since",
         "body",
         "certificate",
         "header",
         "in_window",
         "proven",
+        "queued_at",
         "refused",
         "rounds",
         "size",
@@ -51,7 +51,7 @@ class Wanted:
         "state",
     )
 
-    def __init__(self, header: Header, certificate: bytes, source: bytes) -> None:
+    def __init__(self, header: Header, certificate: bytes, source: bytes, queued_at: int) -> None:
         self.header = header
         self.certificate = certificate  # empty if there is none
         self.source = source  # the peer that sent the header
@@ -65,8 +65,7 @@ class Wanted:
         self.in_window = False  # whether `BlockQueue._window_count` counts it
         # Whether this block or a descendant is known to be final, which proves all ancestors (TERM-36).
         self.proven = False
-        # When (ns) the owner began to delay the request because the body is already arriving outside sync; else None.
-        self.awaited_since: int | None = None
+        self.queued_at = queued_at  # in ns
 
 
 class BlockQueue:
@@ -106,6 +105,11 @@ class BlockQueue:
         wanted = self._wanted.get(block_hash)
         return None if wanted is None else wanted.header
 
+    def is_importing(self, block_hash: bytes) -> bool:
+        """Return whether the block is wanted, and was handed to the node for import."""
+        wanted = self._wanted.get(block_hash)
+        return wanted is not None and wanted.state is State.IMPORTING
+
     def has_child(self, block_hash: bytes) -> bool:
         """Return whether a child of this block is wanted."""
         return block_hash in self._children
@@ -126,9 +130,9 @@ class BlockQueue:
         hashes = list(reversed(self._wanted))
         return tuple(hashes[(1 << step) - 1] for step in range(len(hashes).bit_length()))
 
-    def add(self, header: Header, certificate: bytes, source: bytes) -> None:
+    def add(self, now: int, header: Header, certificate: bytes, source: bytes) -> None:
         """Queue a header that is not queued yet. With an empty body it is HERE at once, outside the window."""
-        wanted = self._wanted[header.hash] = Wanted(header, certificate, source)
+        wanted = self._wanted[header.hash] = Wanted(header, certificate, source, now)
         self.decided += bool(certificate)
         self._children.setdefault(header.parent_hash, []).append(header.hash)
         if header.transactions_root == EMPTY_ROOT:
@@ -184,7 +188,7 @@ class BlockQueue:
             if peer in wanted.refused:
                 skipped.append(block_hash)
                 continue
-            cost = wanted.header.gas_used or GAS_BATCH_MIN  # without gas, its size is unknown
+            cost = gas_of(wanted.header)
             gas -= cost
             if hashes and gas < 0:
                 skipped.append(block_hash)
@@ -223,14 +227,10 @@ class BlockQueue:
         wanted.state = State.HERE
         self._bytes += wanted.size
 
-    def work_of(self, wanted: Wanted) -> int:
-        """Estimate the cost of importing the block: 1, plus 1 for every `bytes_like_a_block` bytes of its body."""
-        return 1 + wanted.size // self._limits.bytes_like_a_block
-
     def take_ready(self, parent_hash: bytes, budget: int) -> list[Wanted]:
         """Mark as IMPORTING, and return parents first, the descendants of `parent_hash` that are HERE without a gap.
 
-        That parent must be imported or IMPORTING. `budget` is in units of `work_of`; the last block may exceed it.
+        That parent must be imported or IMPORTING. `budget` is in units of `import_work`; the last block may exceed it.
         """
         ready: list[Wanted] = []
         parents = deque([parent_hash])
@@ -238,7 +238,7 @@ class BlockQueue:
             for child in self._children.get(parents.popleft(), ()):
                 wanted = self._wanted[child]
                 if wanted.state is State.HERE and budget > 0:
-                    budget -= self.work_of(wanted)
+                    budget -= self._limits.import_work(wanted.size)
                     wanted.state = State.IMPORTING
                     ready.append(wanted)
                     parents.append(child)

@@ -48,10 +48,10 @@ MOVING_TIME_MAX = time_to_carry(FRAME_BYTES_MAX)
 
 @dataclass(slots=True)
 class Request:
-    """A request for headers or, if `download` is None, for the bodies with these `hashes`.
+    """A request for the bodies with these `hashes` or, without any, for headers.
 
-    `download` is the state of the header chain being followed. `locator` lists our block hashes after which the peer
-    may begin its headers. A request for bodies has no locator.
+    `download` is the state of the header chain being followed; None for the queue's bodies. `locator` lists our block
+    hashes after which the peer may begin its headers. A request for bodies has no locator.
     """
 
     peer: bytes
@@ -66,9 +66,14 @@ class Request:
     late: bool = False  # it has moved from `Requests._open` to `Requests._late`
     overtaken: bool = False  # why it is late: True if overtaken, False if expired
 
+    @property
+    def is_for_fetch(self) -> bool:
+        """Whether it belongs to a fetch. It is then never overtaken, and its expiry ends the fetch."""
+        return self.download is not None and bool(self.download.target)
+
 
 class Requests:
-    """The connected (*linked*) `peers` and their requests; the length is the number of open requests.
+    """The connected (*linked*) `peers` and their requests; the length and the iterator cover the open ones.
 
     The peer of every open or late request is in `peers`. Nothing here does I/O: timers and penalties are appended to
     `out` as effects, which sync hands to the node at the end of the event (`take_effects`).
@@ -88,6 +93,9 @@ class Requests:
 
     def __len__(self) -> int:
         return len(self._open)
+
+    def __iter__(self) -> Iterator[Request]:
+        return iter(self._open.values())
 
     def take_effects(self) -> Effects:
         """Return and clear the collected effects."""
@@ -144,8 +152,8 @@ class Requests:
     def answered(self, number: int, peer: bytes, *, bodies: bool) -> Request | None:
         """Close and return the peer's request with this number; None if it is forgotten or of another kind."""
         request = self._open.get(number) or self._late.get(number)
-        # `bodies` says that the answer has bodies, not headers. Only a request without a `download` asks for bodies.
-        if request is None or request.peer != peer or (request.download is None) != bodies:
+        # `bodies` says that the answer has bodies, not headers.
+        if request is None or request.peer != peer or bool(request.hashes) != bodies:
             return None
         if request.late:
             del self._late[number]

@@ -76,8 +76,9 @@ def sync_sizes(node: Node) -> Iterable[Size]:
     yield Size("sync.waiting", stats["waiting"], limits.waiting_max)
     # Bodies that are requested or received, but not imported yet.
     yield Size("sync.bodies", sync._queue._asked_count, limits.bodies_ahead_max)
-    # Downloads of particular blocks, running or deferred.
-    yield Size("sync.fetches", stats["fetches"] + stats["put_off"], limits.fetches_max)
+    # Private downloads, of which each peer serves at most one, and the longest list of blocks that a peer has named.
+    yield Size("sync.fetches", stats["fetches"], stats["peers"])
+    yield Size("sync.named", stats["named"], limits.fetches_per_peer)
 
 
 class MemoryBounds(Base):

@@ -109,7 +109,7 @@ def wait_bound_ns(schedule: HealthySchedule, episode: Episode, payments: Collect
 def _blocks_outpace_fetches(payments: Collection[Payment], hop_ns: int) -> bool:
     """Return whether blocks came faster than a node can fetch them from one peer.
 
-    A fetch takes two round trips (four hops), and only `fetches_per_peer` may be open at once. If more blocks come in
+    A fetch takes two round trips (four hops), and a peer's list holds `fetches_per_peer`. If more blocks come in
     that time, a distant node stops following block by block, and catches up after a peer's next status message.
     """
     block_times = sorted({min(payment.confirmed_at.values()) for payment in payments if payment.confirmed_at})

@@ -33,9 +33,7 @@ SMALL_LIMITS = {
     "bytes_like_a_block": (64,),
     "fetch_gap": (2, 4),
     "fetch_headers_max": (2, 6),
-    "fetches_at_once": (1,),
     "fetches_per_peer": (1, 2),
-    "fetches_max": (2, 4),
     "turn_headers": (4, 8),
     "barren_max": (3, 6),  # answers in a row that prove no block
     "waiting_max": (1, 2),

@@ -3,7 +3,7 @@
 *Sync* is the state machine by which a node catches up. It downloads a peer's headers, and *holds* them until a
 certificate (a quorum's signatures) proves them final or they outweigh the node's branch. It then *releases* them to its
 *queue*, as `Wanted` entries, requests their bodies, and hands the blocks to the node to import. A download with a
-`target` is a *fetch* of one block that the consensus engine wants, and needs no certificate.
+`target` is a *fetch* of one block. It needs no certificate, and keeps its headers and bodies out of the queue.
 
 A test runs sync against scripted peers. After each *turn* (one call of sync), this checker works out what sync should
 have done. It needs no cryptography, since a test block states its kind (`kind_of`): TRUE (on the honest chain), EARLY
@@ -20,10 +20,10 @@ The rules are those of `node.sync.header_download`, and TERM-34 to TERM-36 in sp
 from collections.abc import Generator, Iterator
 
 from raclette.chain.header import Header
-from raclette.lab.hunt.catching_up.meetings.blocks import LIGHT_FORK_MAX, certificate_of, kind_of, root_of
-from raclette.lab.hunt.catching_up.meetings.schedule import EARLY, FORGED, INVALID, TRUE, UNSEALED
+from raclette.lab.hunt.catching_up.meetings.blocks import certificate_of, kind_of, root_of
+from raclette.lab.hunt.catching_up.meetings.schedule import EARLY, FORGED, TRUE, UNSEALED
 from raclette.lab.hunt.catching_up.meetings.turn import SyncingNode, Turn
-from raclette.node.sync import Bodies, Headers
+from raclette.node.sync import Bodies, Headers, Import
 from raclette.node.sync.header_download import HeaderDownload
 from raclette.node.sync.requests import Request
 
@@ -33,29 +33,34 @@ NON_DELIVERY_REASONS = ("stalled", "claim-unproven", "no-bodies", "headers-witho
 
 def check_answers(node: SyncingNode, turn: Turn) -> Iterator[str]:
     """Yield what is wrong with the turn's penalties, queued headers and imports."""
-    # The expected penalty: its reason ("" for none) and its peer.
+    # The expected penalty: its reason ("" for none) and its peers.
     fault = "unasked-answer" if turn.is_unasked else ""
-    blamed = turn.peer
+    blamed = {turn.peer}
     if isinstance(turn.answer, Headers) and turn.request is not None and turn.download is not None:
         accepted, fault = _judge_headers(node, turn, turn.answer, turn.request, turn.download)
         yield from _check_queued(node, turn, turn.download, [] if fault else accepted)
     elif turn.newly_queued:
         yield "headers are queued without an answer to a request"
-    elif isinstance(turn.answer, Bodies) and turn.request is not None:
-        fault = yield from _check_bodies(node, turn, turn.answer, turn.request)
-    # The node has refused to import a block. If that is invalid, the sender of its header is to blame.
-    elif turn.event == "failed" and (wanted := turn.queue_before.get(turn.block_hash)) is not None:
-        if kind_of(wanted.header) == INVALID:
-            fault, blamed = "invalid-block", wanted.source
+    elif isinstance(turn.answer, Bodies) and turn.request is not None and not turn.is_unread:
+        if turn.request.is_for_fetch:
+            fault = _fetched_bodies_fault(turn, turn.answer, turn.request)
+        else:
+            fault = yield from _check_bodies(node, turn, turn.answer, turn.request)
+    # The node has refused to import a block. If that is invalid, each peer whose header led to it is to blame.
+    elif turn.event == "failed":
+        wanted, fetch = turn.queue_before.get(turn.block_hash), turn.failed_fetch
+        if turn.is_invalid:
+            fault, blamed = "invalid-block", {*([wanted.source] if wanted else []), *([fetch.peer] if fetch else [])}
             node.condemned[turn.block_hash] = node.now
-        if turn.block_hash in node.sync._queue._wanted:
+        if (fetch is None or turn.is_invalid) and turn.block_hash in node.sync._queue._wanted:
             yield "a block that the node has refused stays queued"
-    penalties = [tuple(penalty) for penalty in turn.penalties if penalty.reason not in NON_DELIVERY_REASONS]
-    expected_penalties = [(blamed, fault)] if fault else []
+    penalties = sorted(tuple(penalty) for penalty in turn.penalties if penalty.reason not in NON_DELIVERY_REASONS)
+    expected_penalties = sorted((peer, fault) for peer in blamed if fault)
     if penalties != expected_penalties:
         yield f"the penalties are {penalties}; expected is {fault or 'none'}"
-    expected_increase = 1 if _is_useful(node, turn) else 0
-    if node.sync.useful_answers - turn.useful_answers_before != expected_increase:
+    fetched = [offer for offer in turn.imports if _is_fetched(node, offer)]
+    vouched_for = sum(bool(offer.certificate) or not node.rules.needs_certificate for offer in fetched)
+    if node.sync.useful_answers - turn.useful_answers_before != _is_useful(node, turn) + vouched_for:
         yield "the count of useful answers is wrong"
     yield from _check_imports(node, turn)
 
@@ -82,7 +87,7 @@ def _judge_headers(
     for header, certificate in answer.items:
         if header.parent_hash != parent.hash:
             return accepted, "headers-unlinked"
-        if header.hash not in turn.queue_before and header.hash not in node.chain.blocks:
+        if (download.target or header.hash not in turn.queue_before) and header.hash not in node.chain.blocks:
             fault = _header_fault(node, header, certificate, parent, is_fetch=bool(download.target))
             if fault is not None:
                 return accepted, fault
@@ -132,7 +137,7 @@ def _check_queued(
 ) -> Iterator[str]:
     """Check that each newly queued header is valid, and that sync has a reason to download its block.
 
-    The reason is a certificate that proves the block, a branch that outweighs the node's, or a fetch.
+    The reason is a certificate that proves the block, or a branch that outweighs the node's.
     """
     rules, queue = node.rules, node.sync._queue._wanted
     proven_headers = [header for header, certificate in accepted if certificate or header.hash == rules.reset]
@@ -142,7 +147,9 @@ def _check_queued(
     for header in (wanted.header for wanted in turn.newly_queued):
         if header.hash not in received:
             yield f"header {header.number} is queued, although it is invalid or cannot be judged yet"
-        elif rules.needs_certificate and not download.target and not _is_proven(node, header):
+        elif download.target:
+            yield f"header {header.number} of a fetch is queued, where others wait behind it"
+        elif rules.needs_certificate and not _is_proven(node, header):
             yield f"header {header.number} is queued, although no certificate proves it"
     # Where validators change, a queued block must keep any certificate that arrives for it.
     if rules.ends_term is not None:
@@ -158,16 +165,14 @@ def _check_queued(
     # is weighed in a separate pass, and is not checked here.
     if turn.newly_queued and accepted and not (rules.needs_certificate or download.released or download.is_long):
         last_header, _ = accepted[-1]
-        yield from _check_weight(node, download, last_header, received)
+        yield from _check_weight(node, last_header, received)
 
 
-def _check_weight(
-    node: SyncingNode, download: HeaderDownload, header: Header, received: dict[bytes, Header]
-) -> Iterator[str]:
+def _check_weight(node: SyncingNode, header: Header, received: dict[bytes, Header]) -> Iterator[str]:
     """Check that the branch up to `header`, of which a download releases its first part, outweighs the node's.
 
-    A fetch may bring a lighter branch unless that forks deeply. The check ends with the node's first reorganisation,
-    which outdates the weight that a download has computed for the node's branch.
+    The check ends with the node's first reorganisation, which outdates the weight that a download has computed for the
+    node's branch.
     """
     # Weigh both branches above their common ancestor, at which the loop leaves `header`.
     chain, queue, peer_weight = node.chain, node.sync._queue._wanted, 0
@@ -175,10 +180,8 @@ def _check_weight(
         peer_weight += header.difficulty
         parent = header.parent_hash
         header = received.get(parent) or (queue[parent].header if parent in queue else chain.blocks[parent].header)
-    is_first_answer = download.tip is None
-    is_deep = is_first_answer and header.number + LIGHT_FORK_MAX < chain.head.number
     own_weight = sum(ours.difficulty for ours in chain.branch[header.number + 1 :])
-    if peer_weight <= own_weight and (is_deep or not download.target) and not node.has_reorganised:
+    if peer_weight <= own_weight and not node.has_reorganised:
         yield (
             f"a branch is fetched that weighs {peer_weight} above block {header.number}, "
             f"where the node's weighs {own_weight}"
@@ -206,10 +209,30 @@ def _check_bodies(node: SyncingNode, turn: Turn, answer: Bodies, request: Reques
     return ""
 
 
+def _fetched_bodies_fault(turn: Turn, answer: Bodies, request: Request) -> str:
+    """Return the fault in an answer to a fetch, or "". Sync reads no body behind a gap."""
+    sent = [block_hash for block_hash, _ in answer.items]
+    if len(set(sent)) < len(sent) or not set(sent) <= set(request.hashes):
+        return "unasked-body"
+    for expected, (block_hash, body) in zip(request.hashes, answer.items, strict=False):
+        if block_hash != expected:
+            break
+        header = turn.fetched_before.get(block_hash)
+        if header is not None and root_of(body) != header.transactions_root:
+            return "wrong-body"
+    return ""
+
+
+def _is_fetched(node: SyncingNode, offer: Import) -> bool:
+    """Return whether an import of this turn is a fetch's copy of its block."""
+    fetch = node.sync._fetches.importing.get(offer.block.hash)
+    return fetch is not None and fetch.peer == offer.peer and not node.sync._queue.is_importing(offer.block.hash)
+
+
 def _is_useful(node: SyncingNode, turn: Turn) -> bool:
     """Return whether the turn has brought headers of a better chain, or a body that a proof or work vouches for."""
     if turn.download is not None:
-        return bool(turn.newly_queued) and not turn.download.target
+        return bool(turn.newly_queued)
     with_new_body = (
         turn.queue_before[block_hash] for block_hash in turn.missing_bodies_before if turn.queue_before[block_hash].body
     )
@@ -219,7 +242,8 @@ def _is_useful(node: SyncingNode, turn: Turn) -> bool:
 def _check_imports(node: SyncingNode, turn: Turn) -> Iterator[str]:
     """Check the order, contents and amount of the blocks that sync hands to the node."""
     limits, imported_hashes = node.sync.limits, set[bytes]()
-    for block, certificate, peer, is_proven in turn.imports:
+    for offer in turn.imports:
+        block, certificate, peer, is_proven = offer
         if block.parent_hash not in node.chain.blocks and block.parent_hash not in imported_hashes:
             yield f"block {block.number} is imported before its parent"
         if root_of(block.transactions) != block.header.transactions_root:
@@ -231,10 +255,12 @@ def _check_imports(node: SyncingNode, turn: Turn) -> Iterator[str]:
         if is_proven and not (has_proof or _is_proven(node, block.header)):
             yield f"block {block.number} is imported as decided, although nothing proves it"
         imported_hashes.add(block.hash)
-        if (wanted := node.sync._queue._wanted.get(block.hash)) is not None:
+        # A stored block comes again only for its certificate, which is no work.
+        if block.hash not in node.chain.blocks:
             if node.imported >= limits.imports_at_once:
                 yield f"block {block.number} is imported after the work of {node.imported} blocks in one turn"
-            if peer != wanted.source or certificate != wanted.certificate:
+            wanted = None if _is_fetched(node, offer) else node.sync._queue._wanted[block.hash]
+            if wanted is not None and (peer, certificate) != (wanted.source, wanted.certificate):
                 yield f"block {block.number} is imported without the sender or certificate of its header"
             # A large body counts as several blocks. The test's runner zeroes the count for each batch of imports.
             node.imported += 1 + sum(map(len, block.transactions)) // limits.bytes_like_a_block

@@ -59,7 +59,7 @@ class BackOff:
             history = self._peers[peer]
             # The back-off applies to requests for bodies and to a new main download. It does not stop a running
             # download, or the fetch of a `target` block that the engine wants.
-            if isinstance(request, GetBodies) or (not request.target and is_main_download_new):
+            if not node.is_for_fetch(request) and (isinstance(request, GetBodies) or is_main_download_new):
                 least_back_off = min(history.failed * limits.backoff_first, limits.backoff_max)
                 if node.now - history.failed_at < least_back_off:
                     yield f"{peer!r} is asked again too soon after {history.failed} failed answers"
@@ -68,9 +68,9 @@ class BackOff:
             # Allow twice the limit, since sync downloads a run of headers twice if it is too long to hold.
             if history.barren > 2 * limits.barren_max:
                 yield f"{peer!r} has had no pause during {history.barren} answers that prove nothing"
-        if isinstance(turn.answer, Bodies) and turn.request is not None and not turn.answer.items:
+        if isinstance(turn.answer, Bodies) and turn.request is not None and not (turn.answer.items or turn.is_unread):
             # A peer must have a body if the header came from that peer, or if the block is certified or proven final.
-            is_at_fault = any(
+            is_at_fault = turn.request.is_for_fetch or any(
                 must_have_body(turn.peer, turn.queue_before[block_hash])
                 for block_hash in turn.request.hashes
                 if block_hash in turn.queue_before

@@ -60,9 +60,7 @@ SMALL_LIMITS: Mapping[str, tuple[int, ...]] = {
     "bytes_like_a_block": (16,),
     "fetch_gap": (2, 4),
     "fetch_headers_max": (2, 6),
-    "fetches_at_once": (1, 2),
     "fetches_per_peer": (1, 2),
-    "fetches_max": (2, 3),
     "fetch_peers_max": (2,),
     "turn_headers": (4, 8),
     "barren_max": (3, 6),
@@ -101,6 +99,10 @@ def draw_meeting(number: int, random: Random) -> Meeting:
         rule, own, side=_draw_branch(random, height, LIGHT), final=final, limits=limits, peers=peers, steps=steps
     )
     meeting = THEMES[number % len(THEMES)](meeting, random)
+    if meeting.rule != WORK and random.chance(1, 3):
+        # Among validators, the node votes too, and their claims start fetches when the main download stalls.
+        peers = tuple(replace(peer, is_validator=random.chance(2, 3)) for peer in meeting.peers)
+        meeting = replace(meeting, peers=peers)
     return replace(meeting, steps=tuple(sorted(meeting.steps, key=lambda step: step.after)))
 
 
@@ -235,6 +237,10 @@ def _fetches(meeting: Meeting, random: Random) -> Meeting:
         side = replace(side, blocks=random.choice((*FALSE, HEAVY, EARLY)))
     if random.chance(1, 2):
         meeting = _false_answers(meeting, random)
+    elif random.chance(2, 3):
+        # Peer 1 withholds all bodies, so that other fetches must leave them to it for a while, and then request them.
+        withholding = FaultyResponse("bodies", SILENT, place=0, lasting=True)
+        meeting = _with_peer(meeting, 1, replace(meeting.peers[1], wrongs=(withholding,)))
     if random.chance(1, 2):
         # Give the other peers no new blocks, so that only fetches cause downloads until peer 0 connects.
         known_branch = Branch(meeting.own.height if meeting.own.blocks == TRUE else meeting.final)

@@ -11,19 +11,17 @@ so their entries show what the call changed. `node.sync` is the state afterwards
   block after `rounds_max` rounds of asking. A block's `source` is the peer that sent its header.
 - A *download* gets headers from one peer. It has `taken` so many, the last being its `tip` (None at first); the `held`
   ones are not queued yet. The *main* download follows a peer that claims a better chain, and has an empty `target`.
-- A *fetch* is a download up to a `target` hash that the consensus engine wants. Its `owner` is the peer that named the
-  block. A fetch that may not start yet is *deferred*.
+- A *fetch* is a private download up to a `target` hash, which `fetches.py` checks.
 - An `ask` is the message to a peer, and a `Request` is sync's record of it.
 - A peer *rests* during its back-off, and its failure is *noted* if sync reports a penalty.
 """
 
-from collections import Counter
 from collections.abc import Iterator
 
+from raclette.lab.hunt.catching_up.meetings.fetches import check_fetches
 from raclette.lab.hunt.catching_up.meetings.serving import expected_locator
 from raclette.lab.hunt.catching_up.meetings.turn import SyncingNode, Turn
 from raclette.node.sync import GetBodies, GetHeaders
-from raclette.node.sync.download_scheduler import DEFERRED_TIMER
 from raclette.node.sync.header_download import HeaderDownload
 from raclette.node.sync.queue import State
 from raclette.node.sync.requests import TICK_TIMER, Request
@@ -35,7 +33,7 @@ def check_requests(node: SyncingNode, turn: Turn) -> Iterator[str]:
         node.ticks_in_transit[ask.request] = node.sync._peers[peer].round_trip // node.sync.limits.tick
     # Giving up blocks is sync's last step in a call. It alters the queue, so that call's requests cannot be checked.
     checkable_asks = () if turn.given_up else turn.sent_requests
-    for peer, ask in checkable_asks:
+    for peer, ask in (sent for sent in checkable_asks if not node.is_for_fetch(sent.request)):
         request = node.sync._requests._open.get(ask.request)  # by request id
         if isinstance(ask, GetBodies):
             yield from _check_bodies(node, turn, peer, ask)
@@ -50,7 +48,7 @@ def check_requests(node: SyncingNode, turn: Turn) -> Iterator[str]:
     if turn.event == TICK_TIMER:  # the timer whose ticks measure the deadlines
         for request_id, request in turn.requests_before.items():
             yield from _check_deadline(node, turn, request_id, request)
-    yield from _check_fetches(node, turn)
+    yield from check_fetches(node, turn)
 
 
 def _check_bodies(node: SyncingNode, turn: Turn, peer: bytes, ask: GetBodies) -> Iterator[str]:
@@ -66,8 +64,10 @@ def _check_bodies(node: SyncingNode, turn: Turn, peer: bytes, ask: GetBodies) ->
         yield f"{peer!r} is asked for body {wanted[0].header.number}, but lacks it, rests, is slow or is not next"
     if any(peer in entry.refused or entry.body for entry in wanted):
         yield f"{peer!r} is asked for a body that it has refused, or that is here"
-    # Neither this request counts, nor one for headers that the same call has sent after it.
-    if node.is_busy(peer, sent=sum(to == peer and other.request >= ask.request for to, other in turn.sent_requests)):
+    # Neither this request counts, nor those that the same call has sent after it.
+    if node.is_busy(
+        peer, sent=[other for to, other in turn.sent_requests if to == peer and other.request >= ask.request]
+    ):
         yield f"{peer!r} has too many open requests"
     # `_window_count` counts the bodies that are requested or await import, and `_asked_count` only the requested ones.
     # Over the limit of blocks, sync may still wait for one body; over that of bytes, for this request alone.
@@ -81,33 +81,29 @@ def _check_headers(node: SyncingNode, turn: Turn, ask: GetHeaders, download: Hea
     """Check the size and locator (the node's known hashes) of a request for headers, and that it may be sent now."""
     limits, queued = node.sync.limits, list(node.sync._queue._wanted)[::-1]  # newest first
     batch_max = min(limits.headers_per_request, node.sync._peers[download.peer].header_batch)
-    # A fetch's first request is short: its target is near the head, or else the main download brings the headers.
-    expected_count = min(batch_max, limits.fetch_gap) if download.target and not download.taken else batch_max
-    if ask.count != expected_count:
+    # After a timeout, the first request to the next peer may be short.
+    is_first = download.tip is None and not node.sync.is_catching_up(node.now)
+    if ask.count != batch_max and not (is_first and ask.count == limits.fetch_gap < batch_max):
         yield f"{ask.count} headers are requested at once"
     # The queued hashes at distances 0, 1, 3, 7, ... from the newest.
     queued_sample = [queued[(1 << step) - 1] for step in range(len(queued).bit_length())]
     locator = expected_locator(node.chain, queued_sample if download.tip is None else [download.tip.hash])
     # The node began with blocks up to the height `bare`, perhaps without certificates of finality. Those come with
     # headers, so until these blocks are final, the main download must start at the last final block.
-    if download.tip is None and not download.target and node.bare > node.chain.finalized.number:
+    if download.tip is None and node.bare > node.chain.finalized.number:
         locator = (node.chain.finalized.hash,)
-    if (ask.locator, ask.target) != (locator, download.target):
+    if (ask.locator, ask.target) != (locator, b""):
         yield "the locator does not name the blocks that the node has, or the target is wrong"
     # Whether this request continues the download whose answer has just arrived.
-    continues_download = (
-        turn.download is not None and turn.peer == download.peer and turn.download.target == download.target
-    )
+    continues_download = turn.download is not None and turn.peer == download.peer and not turn.download.target
     if continues_download and download.tip is not None:
         # A download may continue if another full answer fits, or if the queue is at most half full.
         has_room = len(queued) + len(download.held) + limits.headers_per_request <= limits.headers_max
         if not has_room and len(queued) > limits.headers_max // 2:
             yield f"more headers are requested with {len(queued)} in the queue"
-        if download.target and download.taken >= limits.fetch_headers_max:
-            yield f"a fetch goes on after {download.taken} headers"
-    elif not download.target and len(queued) > limits.headers_max // 2:
+    elif len(queued) > limits.headers_max // 2:
         yield f"a download starts or resumes with {len(queued)} headers in the queue"
-    elif not download.target and download is not turn.main_before:
+    elif download is not turn.main_before:
         # A new main download has begun.
         if download.peer not in node.ready_peers(node.peers_ahead()):
             yield f"{download.peer!r} is followed, although it lacks the next block, rests or is slow"
@@ -176,106 +172,15 @@ def _alternative_peers(node: SyncingNode, turn: Turn, request: Request) -> list[
     first_block = next(
         (turn.queue_before[block_hash] for block_hash in request.hashes if block_hash in turn.queue_before), None
     )
+    # No peer takes over a fetch.
     # The state after the call is no guide if the call dropped blocks, or changed which peers' claims sync disbelieves.
-    if turn.given_up or any(before != peers[peer].doubted for peer, before in turn.doubted_before.items()):
+    if (
+        request.is_for_fetch
+        or turn.given_up
+        or any(before != peers[peer].doubted for peer, before in turn.doubted_before.items())
+    ):
         return None
-    # The request is for bodies, for the main download, or for a fetch. `ready_peers` takes each candidate with the
-    # earliest time at which it may be asked.
+    # `ready_peers` takes each candidate with the earliest time at which it may be asked.
     if download is None:
         return [] if first_block is None else [p for p, at in node.body_holders(first_block).items() if at <= node.now]
-    if not download.target:
-        return node.ready_peers(node.peers_ahead())
-    return node.ready_peers({peer: state.backoff_end for peer, state in peers.items() if peer not in download.tried})
-
-
-def _check_fetches(node: SyncingNode, turn: Turn) -> Iterator[str]:
-    """Check the limits of fetches, and that none starts or ends without cause."""
-    limits, downloads, peers = node.sync.limits, node.sync._downloads, node.sync._peers
-    if not (turn.fetches_before or turn.deferred_before or turn.event == "fetch"):
-        return
-    # Target -> owner, for the deferred and the running fetches.
-    owners = {**downloads.deferred, **{target: download.owner for target, download in downloads.fetches.items()}}
-    if len(owners) > limits.fetches_max or max(Counter(owners.values()).values(), default=0) > limits.fetches_per_peer:
-        yield f"sync keeps {len(owners)} fetches, more than its limits allow in all or for a peer"
-    started = [
-        download for target, download in downloads.fetches.items() if download is not turn.fetches_before.get(target)
-    ]
-    # DEFERRED_TIMER may start one deferred fetch even without room, or with a peer that rests.
-    exempt_starts = 1 if turn.event == DEFERRED_TIMER else 0
-    if len(started) > exempt_starts and not turn.given_up:
-        # With over `fetch_gap` blocks queued, the node is far behind and leaves the work to the main download.
-        if len(downloads.fetches) > limits.fetches_at_once or len(node.sync._queue._wanted) > limits.fetch_gap:
-            yield "a fetch starts although there is no room for it"
-        if sum(peers[download.peer].backoff_end > node.now for download in started) > exempt_starts:
-            yield "a fetch starts with a peer that rests"
-    for target, download in downloads.fetches.items():
-        # `tried` has the peers that this fetch has asked in vain.
-        if download.peer in download.tried or len(download.tried) >= limits.fetch_peers_max:
-            yield f"a fetch asks {download.peer!r} again, or too many peers"
-        if download in started and _is_stored_or_queued(node, target):
-            yield "a block is fetched that is here or queued"
-    for target, download in turn.fetches_before.items():
-        # A `deep` fetch forks far below the head, and may end because its branch is too light.
-        if target not in (*downloads.fetches, *downloads.deferred) and not (
-            _is_stored_or_queued(node, target) or download.deep or turn.given_up
-        ):
-            untried = (
-                peer for peer, state in peers.items() if peer not in download.tried and state.backoff_end <= node.now
-            )
-            if len(download.tried) < limits.fetch_peers_max and any(untried):
-                yield "a fetch is given up although another peer could be asked"
-    # A peer that serves a fetch already gets no second one by the timer.
-    serving = {download.peer for download in turn.fetches_before.values()}
-    still_needed = [
-        target
-        for target, owner in turn.deferred_before.items()
-        if owner not in serving and not _is_stored_or_queued(node, target)
-    ]
-    if turn.event == DEFERRED_TIMER and still_needed and all(target in downloads.deferred for target in still_needed):
-        yield "no deferred fetch starts after the pause"
-    # The engine has asked for `turn.block_hash`, which `turn.peer` named. Check only if no owner has disconnected.
-    if turn.event == "fetch" and turn.peer in peers and all(owner in peers for owner in turn.deferred_before.values()):
-        yield from _check_admission(node, turn, owners)
-
-
-def _check_admission(node: SyncingNode, turn: Turn, owners: dict[bytes, bytes]) -> Iterator[str]:
-    """Check whether sync rightly takes or refuses a new fetch. `owners` maps each target after the call to its owner.
-
-    The table of running and deferred fetches holds `fetches_max`. When it is full, sync drops a deferred fetch of the
-    worst-ranked owner, if that ranks worse than the new owner. A rank is (is no validator, number of fetches with the
-    new one), and greater is worse.
-    """
-    limits, validators = node.sync.limits, node.rules.validators()
-    owners_before = {
-        **turn.deferred_before,
-        **{target: download.owner for target, download in turn.fetches_before.items()},
-    }
-    if len(owners_before) >= limits.fetches_max:
-        # A full table first forgets the deferred fetches whose blocks have arrived meanwhile.
-        owners_before = {
-            target: owner
-            for target, owner in owners_before.items()
-            if target in turn.fetches_before or not _is_stored_or_queued(node, target)
-        }
-    if turn.block_hash in owners_before or _is_stored_or_queued(node, turn.block_hash):
-        return
-    fetch_counts = Counter([*owners_before.values(), turn.peer])
-    ranks = {peer: (peer not in validators, fetch_count) for peer, fetch_count in fetch_counts.items()}
-    worst_rank = max(
-        (ranks[owner] for target, owner in owners_before.items() if target in turn.deferred_before),
-        default=ranks[turn.peer],
-    )
-    has_room = len(owners_before) < limits.fetches_max or worst_rank > ranks[turn.peer]
-    must_be_taken = has_room and fetch_counts[turn.peer] <= limits.fetches_per_peer
-    if (turn.block_hash in owners) != must_be_taken:
-        yield f"the fetch of {turn.peer!r} is wrongly taken or refused, with these shares: {dict(fetch_counts)}"
-    if any(
-        ranks[owner] != worst_rank
-        for target, owner in owners_before.items()
-        if target not in owners and not _is_stored_or_queued(node, target)
-    ):
-        yield "the wrong fetch is dropped from a full table"
-
-
-def _is_stored_or_queued(node: SyncingNode, block_hash: bytes) -> bool:
-    return block_hash in node.chain.blocks or block_hash in node.sync._queue._wanted
+    return node.ready_peers(node.peers_ahead())

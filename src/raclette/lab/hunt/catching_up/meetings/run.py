@@ -86,8 +86,17 @@ class MeetingRun:
         chain.finalized = own[meeting.final].header
         validators = tuple(name for name, peer in self._peers.items() if peer.plan.is_validator)
         self._rules = rules = HeaderRules(meeting.rule, chain, validators)  # the engine, as sync sees it
-        limits = SyncLimits(**meeting.limits)
-        self._sync = Sync(cast(ChainView, chain), lambda: cast(Engine, rules), random, chain.weight, limits, root_of)
+        limits = SyncLimits(**meeting.limits_in_force)
+        self._sync = Sync(
+            cast(ChainView, chain),
+            lambda: cast(Engine, rules),
+            random,
+            chain.weight,
+            limits,
+            root_of,
+            seats=lambda: dict.fromkeys(validators, 1),
+            votes=lambda: bool(validators),  # among validators, the node is one too
+        )
         # `bare` is the height up to which the node starts with blocks that may lack their certificates.
         self.node = SyncingNode(self._sync, chain, rules, bare=0 if is_mined else meeting.own.height)
         self._events: list[tuple[int, int, Callable[[], None]]] = []  # a heap of (time, sequence number, action)
@@ -244,9 +253,8 @@ class MeetingRun:
                 self._check_and_apply(Turn(node, "imported"), self._sync.imported(node.now, *stored_hashes))
             for block in (offer.block for offer in imports if offer.block.hash not in self._chain.blocks):
                 reason = "invalid-block" if kind_of(block.header) == INVALID else None  # None: merely declined
-                self._check_and_apply(
-                    Turn(node, "failed", block_hash=block.hash), self._sync.failed(node.now, block.hash, reason)
-                )
+                turn = Turn(node, "failed", block_hash=block.hash, is_invalid=reason is not None)
+                self._check_and_apply(turn, self._sync.failed(node.now, block.hash, reason))
 
     def _check_and_apply(self, turn: Turn, effects: tuple[SyncEffect, ...]) -> None:
         """Run the checkers on one call, schedule its timers and answers, and collect its imports."""

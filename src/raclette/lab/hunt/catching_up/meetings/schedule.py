@@ -12,6 +12,7 @@ from raclette.lab.hunt.catching_up.faulty_responses import GONE, LATE, OLDER, SI
 from raclette.lab.hunt.tactic import format_pairs, with_one_key_removed, with_one_removed
 from raclette.node.sync import SyncLimits
 from raclette.primitives.errors import ConfigError
+from raclette.sim.settings import RETIRED_SETTINGS
 
 # How blocks are decided. Under WORK the heaviest branch wins, and under CERTIFICATES each block needs its own
 # certificate. Under TERMS, the certificate of a later block of the same term also suffices.
@@ -117,12 +118,17 @@ class Meeting:
             if peer != (plain := Peer(peer.branch)):
                 yield replace(self, peers=(*self.peers[:index], plain, *self.peers[index + 1 :]))
 
+    @property
+    def limits_in_force(self) -> dict[str, int]:
+        """The `limits` without those that only old replay files name."""
+        return {name: value for name, value in self.limits.items() if f"sync.{name}" not in RETIRED_SETTINGS}
+
     def check(self, path: str) -> None:
         """Raise ConfigError for a value that no meeting can have; `path` is the meeting's position in the JSON."""
         _check_among(self.rule, RULES, f"{path}.rule")
         _check_among(self.final, range(self.own.height + 1), f"{path}.final")
         _check_among(len(self.peers), range(1, 100), f"{path}.peers: their number")
-        for name, value in self.limits.items():
+        for name, value in self.limits_in_force.items():
             _check_among(name, [one.name for one in fields(SyncLimits)], f"{path}.limits")
             _check_among(value, range(1, 1 << 62), f"{path}.limits.{name}")
         for index, step in enumerate(self.steps):

@@ -7,14 +7,14 @@ peers, this checker recomputes such values from sync's private tables and from t
 A block passes through sync in three steps:
 
 1. A *download* gets headers from one peer. The `main` download *follows* a peer that claims a better chain. A *fetch*
-   is a download for one `target` block that the consensus engine wants; it is *deferred* if it may not start yet.
+   is a private download that bypasses these steps; `fetches.py` checks it.
 2. The download *holds* the headers until their branch has enough work or a proof of finality. They then enter the
    *queue*: `_queue._wanted` maps each block's hash to its entry.
 3. Sync requests each queued block's body, and imports the block once its parent is stored.
 
-Sync has four timers: IMPORT_TIMER for the next batch of imports, TICK_TIMER for the deadlines of requests,
-DEFERRED_TIMER for deferred fetches, and RETRY for the end of a back-off, in which a peer is not asked. `node.timers`
-maps those that are set to their due times.
+Sync has three timers: IMPORT_TIMER for the next batch of imports, TICK_TIMER for the deadlines of requests, and RETRY
+for the end of a wait or a back-off, in which a peer is not asked. `node.timers` maps those that are set to their due
+times.
 
 `turn.given_up` lists blocks that sync has dropped from the queue for lack of a body. Sync uses the freed room only when
 a peer's next status message arrives, so two checks skip such turns.
@@ -24,8 +24,7 @@ from collections import Counter
 from collections.abc import Iterator
 
 from raclette.lab.hunt.catching_up.meetings.turn import SyncingNode, Turn, must_have_body
-from raclette.node.sync.download_scheduler import DEFERRED_TIMER
-from raclette.node.sync.machine import IMPORT_TIMER, RETRY
+from raclette.node.sync.machine import AWAITED_MAX, IMPORT_TIMER, RETRY
 from raclette.node.sync.queue import State
 from raclette.node.sync.requests import TICK_TIMER
 
@@ -43,7 +42,8 @@ def check_state(node: SyncingNode, turn: Turn) -> Iterator[str]:
 def _check_queue(node: SyncingNode) -> Iterator[str]:
     """Check each queued block and the queue's counters. A body is first WAITING, then ASKED for, then HERE."""
     sync, queue = node.sync, node.sync._queue
-    requested = {block_hash for request in sync._requests._open.values() for block_hash in request.hashes}
+    own_requests = (request for request in sync._requests._open.values() if not request.is_for_fetch)
+    requested = {block_hash for request in own_requests for block_hash in request.hashes}
     # Recount the bodies that are requested or have arrived (`ahead`), the requested ones alone (`asked`), the bytes
     # that have arrived (`size`), and the blocks that are proven final (`decided`).
     ahead = asked = size = decided = 0
@@ -86,19 +86,19 @@ def _check_downloads(node: SyncingNode, turn: Turn) -> Iterator[str]:
         actual = (peer_state.requests, peer_state.owed, sync.is_owed(peer))
         if actual != (counts[peer], node.owed[peer], node.owed[peer] > 0):
             yield f"{peer!r} has {counts[peer]} open requests and owes {node.owed[peer]} answers, but other counts"
-    active = [*([downloads.main] if downloads.main else []), *downloads.fetches.values()]
+    active = [downloads.main] if downloads.main else []
     # A download needs an open request, unless it has paused because the queue is more than half full.
     for download in active if not turn.given_up else ():
         if download.request not in requests and not (download.paused and queued > limits.headers_max // 2):
             yield f"the download from {download.peer!r} waits for nothing"
-    # A `waiting` download has yielded to another peer's. Held headers continue from the block `fork`. Except for a
-    # fetch, `sync.awaits` must be true of that block, which keeps the node from deleting it.
+    # A `waiting` download has yielded to another peer's. Held headers continue from the block `fork`. So
+    # `sync.awaits` must be true of that block, which keeps the node from deleting it.
     for download in (*active, *downloads.waiting.values()):
         if download.peer not in sync._peers:
             yield f"the download from {download.peer!r} outlasts its link"
         if len(download.held) >= limits.headers_max:
             yield f"a download holds {len(download.held)} headers"
-        if download.fork is not None and not download.target and not sync.awaits(download.fork.hash):
+        if download.fork is not None and not sync.awaits(download.fork.hash):
             yield f"block {download.fork.number} may be deleted, although a download continues from it"
     # A full queue (`headers_max`) may still receive all that a download holds: as many again, plus one answer.
     if queued > 2 * limits.headers_max + limits.headers_per_request:
@@ -153,8 +153,6 @@ def _check_timers(node: SyncingNode, turn: Turn) -> Iterator[str]:
     sync, limits, queue = node.sync, node.sync.limits, node.sync._queue
     if sync._requests._open and TICK_TIMER not in node.timers:
         yield "open requests have no deadline"
-    if sync._downloads.deferred and DEFERRED_TIMER not in node.timers:
-        yield "deferred fetches have no timer"
     # Collect the times at which sync must act. First: when it stops disbelieving a peer's `doubted` claim.
     wake_times = [state.doubted_until for state in sync._peers.values() if state.doubted is not None]
     has_header_room = len(queue._wanted) <= limits.headers_max // 2
@@ -176,7 +174,10 @@ def _check_timers(node: SyncingNode, turn: Turn) -> Iterator[str]:
             # Sync sits out the back-off only of a peer that must have the body, and is below sync's limit of failures.
             awaited = [holder for holder in holders if sync._peers[holder].failures < 2 * limits.rounds_max]
             may_wait = any(must_have_body(holder, next_block) for holder in awaited)
-        if not may_wait:
+        # RELAY-19: a short queue leaves the body to a fetch that has requested it, for one patience.
+        is_fetched = len(queue) <= AWAITED_MAX and sync._fetches.requests_body(next_block.header.hash)
+        longest_patience = max(limits.deadline, limits.unheard_ticks * limits.tick)
+        if not (may_wait or (is_fetched and node.now - next_block.queued_at < longest_patience)):
             yield f"the body of block {next_block.header.number} is neither requested nor given up"
     if wake_times and min(wake_times) <= node.now:
         yield "a peer claims more and may be followed, but no download runs"

@@ -15,12 +15,12 @@ Times are nanoseconds, and the rules REP-n are in spec/repetition.md.
 """
 
 from collections import Counter
-from collections.abc import Container
+from collections.abc import Container, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from raclette.lab.hunt.catching_up.meetings.blocks import HeaderRules, StoredBlocks
-from raclette.node.sync import Ask, Bodies, Headers, Import, Penalise, Sync, SyncEffect
+from raclette.node.sync import Ask, Bodies, GetBodies, GetHeaders, Headers, Import, Penalise, Sync, SyncEffect
 from raclette.node.sync.header_download import HeaderDownload
 from raclette.node.sync.peers import ANSWER_TIME, ROUND_TRIP_MAX, SyncPeer
 from raclette.node.sync.queue import Wanted
@@ -108,6 +108,11 @@ class SyncingNode:
         ready = [peer for peer, at in self.body_holders(wanted).items() if at <= self.now]
         quick = [peer for peer in ready if not self.is_shunned(peer)]
         quick = [peer for peer in quick if not any(self._is_far(peer, beside=other) for other in quick)]
+        # RELAY-21: among quick validators, a voting node uses only those that keep up with the fastest.
+        slow, validators = self.sync.limits.slow, self.rules.validators()
+        times = {peer: self.sync._peers[peer].answer_ns or slow for peer in quick if peer in validators}
+        if times and min(times.values()) <= slow:
+            quick = [peer for peer in times if times[peer] - 4 * min(times.values()) <= self.sync.limits.tick // 2]
         is_source_next = wanted.refused and wanted.source in quick
         return [wanted.source] if is_source_next and not self._owes_slow_answer(wanted.source) else quick or ready
 
@@ -123,22 +128,27 @@ class SyncingNode:
     def _owes_slow_answer(self, peer: bytes, sent: int = 0) -> bool:
         peer_state = self.sync._peers[peer]
         if peer_state.answer_ns is None:
-            return peer_state.body_requests > min(sent, 1)
+            return peer_state.body_requests > sent
         was_slow = peer_state.answer_ns > ANSWER_TIME and peer_state.transfer_ns >= ANSWER_TIME // 2
-        return was_slow and peer_state.body_requests > min(sent, 1)
+        return was_slow and peer_state.body_requests > sent
 
     def is_slow(self, peer: bytes) -> bool:
         """Return whether the peer has recently kept the node waiting."""
         return self.sync._peers[peer].slow_until > self.now
 
-    def is_busy(self, peer: bytes, sent: int = 0) -> bool:
-        """Return whether the peer has its limit of open requests, not counting `sent` that this turn has made."""
+    def is_busy(self, peer: bytes, sent: Sequence[GetHeaders | GetBodies] = ()) -> bool:
+        """Return whether the peer has its limit of open requests, not counting those that this turn has `sent`."""
         peer_state = self.sync._peers[peer]
-        if self._owes_slow_answer(peer, sent):
+        if self._owes_slow_answer(peer, sum(isinstance(ask, GetBodies) for ask in sent)):
             return True
         # `patience` multiplies the deadline of a peer that has answered late. Such a peer gets one request at a time.
         requests_max = self.sync.limits.requests_per_peer if peer_state.patience == 1 else 1
-        return peer_state.requests - sent >= requests_max
+        return peer_state.requests - len(sent) >= requests_max
+
+    def is_for_fetch(self, ask: GetHeaders | GetBodies) -> bool:
+        """Return whether a request of this turn belongs to a fetch."""
+        request = self.sync._requests._open.get(ask.request)
+        return request is not None and request.is_for_fetch
 
     def awaits_border(self) -> bool:
         """Return whether a proven border awaits import. Until then, no header of the next term can be checked."""
@@ -152,7 +162,7 @@ class Turn:
     - "up", "down", "status": `peer` has connected, disconnected, or sent its claim.
     - "headers", "bodies": `peer` has sent `answer`.
     - "fetch": the consensus engine wants the block `block_hash` from `peer`.
-    - "failed": the import of `block_hash` has failed.
+    - "failed": the import of `block_hash` has failed, because the block `is_invalid` or is declined.
     - "start", "imported", "reset": none.
     - A timer's name: it has fired, while messages of the `backlogged_peers` wait in the node's input queue.
     """
@@ -165,10 +175,11 @@ class Turn:
         *,
         answer: Headers | Bodies | None = None,
         block_hash: bytes = b"",
+        is_invalid: bool = False,
         backlogged_peers: Container[bytes] = (),
     ) -> None:
         self.event, self.peer, self.answer = event, peer, answer
-        self.block_hash, self.backlogged_peers = block_hash, backlogged_peers
+        self.block_hash, self.is_invalid, self.backlogged_peers = block_hash, is_invalid, backlogged_peers
         sync = node.sync
         # Each peer's claim that sync has suspended as doubtful, or None. The keys also tell which peers were linked.
         self.doubted_before = {key: state.doubted for key, state in sync._peers.items()}
@@ -177,8 +188,11 @@ class Turn:
         self.missing_bodies_before = {key for key, wanted in self.queue_before.items() if not wanted.body}
         self.requests_before = dict(sync._requests._open)  # by request id
         self.main_before = sync._downloads.main  # the download of a peer's best chain
-        # The running and the deferred downloads of single blocks that the engine wants.
-        self.fetches_before, self.deferred_before = dict(sync._downloads.fetches), dict(sync._downloads.deferred)
+        self.fetches_before = dict(sync._fetches.running)  # by peer
+        # The fetch of `peer` with the headers that it held, and the fetch that has offered `block_hash` for import.
+        fetch = sync._fetches.running.get(peer)
+        self.fetched_before = {header.hash: header for header, _ in fetch.download.held} if fetch else {}
+        self.failed_fetch = sync._fetches.importing.get(block_hash) if event == "failed" else None
         self.useful_answers_before = sync.useful_answers
         self.is_unasked = answer is not None and not node.owed[peer]  # the sender owed no answer
         request_id = 0 if answer is None or self.is_unasked else answer.request  # 0 matches no request
@@ -188,7 +202,10 @@ class Turn:
         # A copy of the download that the answer continues. An answer after its deadline starts a new download, unless
         # sync has kept the old one among the `waiting` downloads.
         self.download: HeaderDownload | None = None
-        if self.request is not None and (download := self.request.download) is not None:
+        # The late answer to a fetch is not read, since that fetch has ended.
+        self.is_unread = self.request is not None and self.request.is_for_fetch and self.request.late
+        download = None if self.request is None or self.request.hashes or self.is_unread else self.request.download
+        if self.request is not None and download is not None:
             continues = not self.request.late or sync._downloads.waiting.get(peer) is download
             # The call changes these in place: the headers that are not queued yet, and two lists of checkpoint hashes.
             copied: dict[str, Any] = {
@@ -199,7 +216,7 @@ class Turn:
             if continues:
                 self.download = HeaderDownload(**(vars(download) | copied))
             else:
-                self.download = HeaderDownload(peer, download.target)
+                self.download = HeaderDownload(peer)
         # `record_effects` fills the remaining fields.
         self.sent_requests: list[Ask] = []
         self.imports: list[Import] = []
@@ -232,7 +249,7 @@ class Turn:
     def has_unknown_subject(self) -> bool:
         """Whether the call is about a peer or block that sync does not have, so that it need not act."""
         if self.event == "failed":
-            return self.block_hash not in self.queue_before
+            return self.block_hash not in self.queue_before and self.failed_fetch is None
         linked_before = self.doubted_before.keys()
         return self.event in ("status", "down") and self.peer not in linked_before
 

@@ -1,0 +1,264 @@
+"""Tests of rule 6 in spec/relay.md: whatever liars answer, a validator gets the blocks that an honest one has."""
+
+from functools import cache
+from itertools import cycle
+
+import pytest
+from sync_world import GENESIS, TinyChain, World, certify, extend, silent
+
+from raclette.node.sync import Bodies, GetBodies, GetHeaders, Headers, SyncLimits
+from raclette.primitives.randomness import Random
+from raclette.primitives.units import MILLISECOND, SECOND
+
+PATIENCE_S = SyncLimits().deadline // SECOND
+LIAR, HONEST = b"liar", b"honest"
+STORED = extend(GENESIS, 150, transactions=0)
+TRUE = extend(STORED[-1].header, 12, salt=b"true")
+TRUE_FROM_GENESIS = extend(GENESIS, 60)
+INVENTED = extend(STORED[-1].header, 300, salt=b"invented")
+INVENTED_BODIES = {block.hash: block.transactions for block in INVENTED}
+
+
+@cache
+def long_chain():
+    return extend(GENESIS, 3_000, transactions=1)
+
+
+def validator_among(seats, *, seed=1, busy=(), flooding=(), has_terms=True):
+    """Return a voting node. The links of `busy` peers look like a transfer, and `flooding` ones have a backlog."""
+    world = World(seed, certificates=True)
+    if has_terms:
+        world.engine.ends_term = lambda header: False
+        world.restart()
+    world.seats, world.votes = seats, True
+    world._fire = lambda name: world.sync.fired(world.now, name, flooding, busy)
+    world.invalid = set(INVENTED_BODIES)
+    return world
+
+
+class UndecidedChain(TinyChain):
+    def certificate(self, block_hash):
+        return b""
+
+
+def serve_undecided(world, name, behave=lambda _, answer: answer):
+    """Add a peer that has the true blocks without certificates, and so does not claim them."""
+    server = world.serve(name, STORED, behave)
+    server.chain = UndecidedChain(STORED + TRUE)
+    return server
+
+
+def seconds_until_stored(world, block, sources, each_second=lambda: None, limit=120):
+    """Let the engine ask its `sources` in turn, once a second, while all peers repeat their status."""
+    start = world.now
+    for _, source in zip(range(limit), cycle(sources or [None])):
+        if source is not None:
+            world.carry(world.sync.fetch(world.now, source, block.hash))
+        each_second()
+        for name in world.servers:
+            world.tell_status(name)
+        world.run(seconds=1, until=lambda: block.hash in world.chain.blocks)
+        if block.hash in world.chain.blocks:
+            break
+    return (world.now - start) / SECOND
+
+
+def sends_last_body(request, answer):
+    """Send only the last requested body, since an invented branch's first would expose it."""
+    if isinstance(request, GetHeaders):
+        return answer
+    last = request.hashes[-1]
+    is_invented = last in INVENTED_BODIES and last != INVENTED[0].hash
+    return Bodies(request.request, ((last, INVENTED_BODIES[last]),)) if is_invented else None
+
+
+def invents_headers(request, answer):
+    if isinstance(request, GetBodies):
+        return sends_last_body(request, answer)
+    return Headers(request.request, tuple((block.header, b"") for block in INVENTED))
+
+
+def drips_old_headers(request, answer):
+    if isinstance(request, GetBodies):
+        return None
+    following = next((block for block in STORED[:-1] if block.parent_hash == request.locator[0]), STORED[0])
+    return Headers(request.request, ((following.header, b""),))
+
+
+def withholds_bodies(request, answer):
+    return None if isinstance(request, GetBodies) else answer
+
+
+TRICKS = (invents_headers, drips_old_headers, withholds_bodies, silent)
+LINKS = {"idle": {}, "busy": {"busy": {LIAR}}, "flooding": {"flooding": {LIAR}}}
+FOUR_EQUALS = {b"us": 1, LIAR: 1, HONEST: 1, b"down": 1}
+
+
+def seconds_for_hidden_block(trick, link, *, seed=1, names_invented=False):
+    world = validator_among(FOUR_EQUALS, seed=seed, **LINKS[link])
+    for block in STORED:
+        world.chain.insert(block)
+    serve_undecided(world, LIAR, trick).pause = 300 * MILLISECOND
+    serve_undecided(world, HONEST)
+
+    def name_invented():
+        for block in INVENTED[-10:] if names_invented else ():
+            world.carry(world.sync.fetch(world.now, LIAR, block.hash))
+
+    name_invented()
+    return seconds_until_stored(world, TRUE[-1], (LIAR, HONEST), name_invented)
+
+
+@pytest.mark.parametrize("names_invented", [False, True])
+@pytest.mark.parametrize("link", LINKS)
+@pytest.mark.parametrize("trick", TRICKS)
+def test_hidden_block_comes_within_one_patience_for_the_liar(trick, link, names_invented):
+    assert seconds_for_hidden_block(trick, link, names_invented=names_invented) < PATIENCE_S + 3
+
+
+@pytest.mark.slow
+def test_hidden_block_comes_in_time_under_any_mixture_of_tricks():
+    for seed in range(60):
+        random = Random(seed)
+
+        def mixture(request, answer, random=random):
+            return random.choice(TRICKS)(request, answer)
+
+        link, names_invented = random.choice(tuple(LINKS)), random.chance(1, 2)
+        assert seconds_for_hidden_block(mixture, link, seed=seed, names_invented=names_invented) < PATIENCE_S + 3, seed
+
+
+def test_fetch_adds_other_peers_although_the_engine_names_only_the_liar():
+    world = validator_among(FOUR_EQUALS, busy={LIAR})
+    for block in STORED:
+        world.chain.insert(block)
+    serve_undecided(world, LIAR, silent)
+    serve_undecided(world, HONEST)
+    assert seconds_until_stored(world, TRUE[-1], (LIAR,)) < 1.5
+
+
+def test_many_small_validators_cannot_lengthen_the_patience():
+    """They are two of five validators, but have only two of eleven seats."""
+    liars = (b"small 1", b"small 2")
+    world = validator_among({b"us": 3, HONEST: 3, b"down": 3, **dict.fromkeys(liars, 1)}, busy=liars)
+    for name in liars:
+        world.serve(name, STORED + TRUE[:4]).pause = 15 * SECOND
+    world.run(seconds=600, until=lambda: all(world.sync._peers[name].answer_ns for name in liars))
+    world.run(seconds=100)
+    assert world.chain.head == TRUE[3].header
+    for name in liars:
+        world.servers[name].behave, world.servers[name].pause = withholds_bodies, 0
+        world.servers[name].chain = UndecidedChain(STORED + TRUE)
+        world.carry(world.sync.fetch(world.now, name, TRUE[-1].hash))
+    world.run(seconds=5)
+    serve_undecided(world, HONEST)
+    assert seconds_until_stored(world, TRUE[-1], (HONEST,)) < 2 * PATIENCE_S + 1
+
+
+def test_feigned_arrival_delays_all_queued_blocks_by_one_patience_and_is_reported():
+    world = validator_among(FOUR_EQUALS, busy={LIAR})
+    for block in STORED:
+        world.chain.insert(block)
+    world.arriving_from = LIAR
+    world.serve(HONEST, STORED + TRUE)
+    assert PATIENCE_S <= seconds_until_stored(world, TRUE[-1], ()) < PATIENCE_S + 1.5
+    assert list(world.sync.delays(world.now)) == [LIAR]
+    assert world.sync.delays(world.now + 60 * SECOND) == {}
+
+
+def test_withheld_body_is_reported_but_a_slow_line_is_not():
+    world = validator_among(FOUR_EQUALS, busy={LIAR})
+    for block in STORED:
+        world.chain.insert(block)
+    serve_undecided(world, LIAR, withholds_bodies)
+    serve_undecided(world, HONEST)
+    seconds_until_stored(world, TRUE[-1], (LIAR, HONEST))
+    assert list(world.sync.delays(world.now)) == [LIAR]
+
+    world = validator_among(FOUR_EQUALS, busy={LIAR, HONEST})
+    for name in (LIAR, HONEST):
+        world.serve(name, TRUE_FROM_GENESIS).pause = 6 * SECOND
+    assert seconds_until_stored(world, TRUE_FROM_GENESIS[-1], ()) < 120
+    assert world.sync.delays(world.now) == {}
+
+
+def stops_after_some_headers():
+    answers = []
+
+    def behave(request, answer):
+        answers.append(answer)
+        return Headers(answer.request, answer.items[:16]) if len(answers) == 1 else None
+
+    return behave
+
+
+def answers_just_in_time(request, answer):
+    return answer._replace(items=answer.items[:32])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("link", ["busy", "flooding"])
+@pytest.mark.parametrize("strangers", [0, 20])
+@pytest.mark.parametrize("trick", ["stops", "drips"])
+def test_far_validator_catches_up_at_nearly_the_honest_pace(trick, strangers, link):
+    """At 32 blocks in each patience, it would take over six minutes."""
+    liars = (LIAR, *(b"stranger %d" % number for number in range(strangers)))
+    world = validator_among(FOUR_EQUALS, **{link: liars})
+    for name in liars:
+        server = world.serve(
+            name, long_chain(), stops_after_some_headers() if trick == "stops" else answers_just_in_time
+        )
+        server.pause = 0 if trick == "stops" else 3_500 * MILLISECOND
+    world.serve(HONEST, long_chain())
+    assert seconds_until_stored(world, long_chain()[-1], ()) < 40
+
+
+@pytest.mark.parametrize("link", LINKS)
+def test_forged_certificates_in_the_queue_hold_up_no_true_block(link):
+    """Without terms, only the engine can tell that a certificate is false, and only with the block's body."""
+    world = validator_among(FOUR_EQUALS, has_terms=False, **LINKS[link])
+    for block in STORED:
+        world.chain.insert(block)
+    world.serve(LIAR, STORED + INVENTED, sends_last_body).pause = 900 * MILLISECOND
+    world.run(seconds=2)
+    assert world.sync.stats()["wanted"] > 100
+    true = TRUE + extend(TRUE[-1].header, 300)
+    world.serve(HONEST, STORED + true)
+    assert seconds_until_stored(world, true[-1], ()) < 4 * PATIENCE_S
+
+
+def test_stranger_gets_no_fetch_by_its_claim_and_no_unproven_block_imported():
+    world = validator_among(FOUR_EQUALS)
+    for block in STORED:
+        world.chain.insert(block)
+    world.invalid, requests = set(), []
+
+    def invents(request, answer):
+        requests.append(request)
+        return invents_headers(request, answer) if isinstance(request, GetHeaders) else answer
+
+    world.serve(b"stranger", STORED + INVENTED, invents)
+    world.run(seconds=30)
+    assert requests
+    assert not any(request.target for request in requests)
+    world.carry(world.sync.fetch(world.now, b"stranger", TRUE[-1].hash))
+    world.run(seconds=30)
+    assert any(request.target for request in requests)
+    assert world.imported == []
+
+
+def test_fetch_keeps_no_body_behind_a_gap():
+    world = validator_among(FOUR_EQUALS)
+    for block in STORED:
+        world.chain.insert(block)
+
+    def skips_first_body(request, answer):
+        if isinstance(request, GetBodies):
+            return answer._replace(items=answer.items[1:])
+        return answer._replace(items=tuple((header, certify(header.hash)) for header, _ in answer.items))
+
+    serve_undecided(world, LIAR, skips_first_body)
+    world.carry(world.sync.fetch(world.now, LIAR, TRUE[-1].hash))
+    world.run(seconds=1)
+    assert world.penalties == [(LIAR, "no-bodies")]
+    assert world.sync.stats()["fetches"] == 0
