@@ -270,8 +270,8 @@ peers, a slow peer can hold one until that bound.
 A node *catches up* for 10 s after an answer with at least 16 new proven headers, while their sender claims over 32
 blocks more than the node has. Meanwhile it requests no announced block or vote, and starts a fetch only on a stall
 (RELAY-20 in [relay.md](relay.md)). Only a peer that has sent a full batch quickly takes over a request for headers; the
-same holds for the first 4 s of any such request over a busy link. So a slow line carries little twice. In return, a peer
-that stalls after its first answer can delay a follower's catch-up by about 10 s.
+same holds for the first 4 s of any such request over a busy link. So a slow line carries little twice. In return, a
+peer that stalls after its first answer can delay a follower's catch-up by about 10 s.
 
 A node *offers* a transaction by an `IHAVE` with its size, instead of pushing it, if the transaction has more than
 {pulls.LARGE_BYTES:,} bytes, if the link is busy, or after {window} KiB in one batch. The receiver requests it from one

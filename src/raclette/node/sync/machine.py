@@ -5,7 +5,7 @@ A node that is behind must get blocks from peers that may be slow or lie. Each b
 1. Header. `_downloads` chooses whom to ask. Its *main download* follows one peer whose unverified status *claims* a
    better head, and is `waiting` while another peer has a turn. `_check` validates the headers; they are `held` until
    their branch has enough weight or proof, and then `released` into `_queue`.
-2. Body. `_ask_bodies` requests it from any peer that may have it, and `bodies` checks it against the header.
+2. Body. `_ask_bodies` requests it from the peer that `_choice` selects, and `bodies` checks it against the header.
 3. Import. `_import_ready` emits `Import`, parents first, and the node reports back with `imported` or `failed`.
 
 These stages share one queue, in which a liar's data can stand before an honest peer's. So beside them run `_fetches`,
@@ -44,7 +44,8 @@ from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, Bodies, GetBodies, Headers
 from raclette.node.sync.patience import Patience
-from raclette.node.sync.peers import ROUND_TRIP_MAX, Claim, SyncPeer
+from raclette.node.sync.peer_choice import PeerChoice
+from raclette.node.sync.peers import Claim, SyncPeer
 from raclette.node.sync.queue import BlockQueue, State, Wanted, as_block
 from raclette.node.sync.requests import TICK_TIMER, Effects, Request, Requests
 from raclette.node.view import SyncProgress
@@ -99,6 +100,7 @@ class Sync:
         limits, queue, requests = self.limits, self._queue, self._requests
         self._patience = patience = Patience(chain, limits, self._peers, seats, votes)
         self._downloads = DownloadScheduler(chain, engine, random, total_weight, limits, queue, requests, patience)
+        self._choice = PeerChoice(limits, self._peers, queue, self._downloads, patience)
         self._fetches = fetches = Fetches(
             chain, engine, limits, requests, patience, root=root, is_coming=self._is_coming, assembled=assembled
         )
@@ -481,7 +483,7 @@ class Sync:
             # One tick of the deadlines. Reassign the expired requests, and those that a faster peer can take over.
             for request in self._requests.tick(now, unheard, moving):
                 self._reassign(now, request)
-            for request in self._requests.overtake(now, lambda one: self._has_faster(now, one, unheard, moving)):
+            for request in self._requests.overtake(now, lambda one: self._choice.has_faster(now, one, unheard, moving)):
                 self._reassign(now, request)
                 self._ask_bodies(now)  # so that the faster peer no longer counts as idle
         return self._finish_event(now)
@@ -559,7 +561,7 @@ class Sync:
                 self._queue.fill(block.hash, block.transactions)
                 self._import_ready(block.header.parent_hash)
                 continue
-            peer = self._body_peer(now, wanted)
+            peer = self._choice.body_peer(now, wanted)
             if peer is None:
                 if not self._next_round(now, wanted):
                     return
@@ -580,44 +582,6 @@ class Sync:
         self._set_retry_timer(now, now + self.limits.tick)
         return True
 
-    def _body_peer(self, now: int, wanted: Wanted) -> bytes | None:
-        """Return the least busy, then fastest, peer that may have the body; a slow one only if no other is left."""
-        candidates = self._body_sources(now, wanted)
-        quick = [peer for peer in candidates if not self._peers[peer].is_shunned(now)]
-        # A far peer would only hold up the import, if another sends all the bodies ahead in less than its round trip.
-        best_ns = min((self._peers[peer].answer_ns or ROUND_TRIP_MAX for peer in quick), default=0)
-        quick = [peer for peer in quick if self._peers[peer].round_trip <= self.limits.slow + 4 * best_ns]
-        if self._patience.votes():
-            quick = self._without_laggards(quick)
-        # REP-6: once a peer has refused the body, prefer the `source`, which sent the header. Otherwise each other peer
-        # in turn could delay the block by an empty answer. But do not wait for a source that is not quick to answer.
-        if wanted.refused and wanted.source in quick and not self._peers[wanted.source].awaits_slow_answer:
-            quick = [wanted.source]
-        free = [peer for peer in quick or candidates if not self._peers[peer].is_busy(self.limits)]
-        return min(free, key=lambda peer: (self._peers[peer].requests, self._peers[peer].answer_ns or 0), default=None)
-
-    def _without_laggards(self, peers: list[bytes]) -> list[bytes]:
-        """Return the validators among `peers` that are about as fast as the fastest; all peers if that is slow.
-
-        Each source can hold up the whole window by answering just in time (RELAY-21). An untried validator counts as
-        barely quick, so that a new link does not give a liar another try.
-        """
-        validators, slow = self._patience.seats(), self.limits.slow
-        times = {peer: self._peers[peer].answer_ns or slow for peer in peers if peer in validators}
-        if not times or (best_ns := min(times.values())) > slow:
-            return peers
-        return [peer for peer, answer_ns in times.items() if answer_ns <= self.limits.tick // 2 + 4 * best_ns]
-
-    def _body_sources(self, now: int, wanted: Wanted) -> list[bytes]:
-        """Return the available peers that may have the body."""
-        return [
-            peer
-            for peer, state in self._peers.items()
-            if (peer == wanted.source or state.may_have(wanted.header.number))
-            and state.backoff_end <= now
-            and peer not in wanted.refused
-        ]
-
     def _must_have(self, peer: bytes, wanted: Wanted) -> bool:
         """Return whether a peer that was asked must have the body: it sent the header, or the block is decided."""
         return self._is_decided(wanted.header.hash) or peer == wanted.source
@@ -626,32 +590,6 @@ class Sync:
         """Return whether the block is queued, and it or a descendant has a certificate."""
         wanted = self._queue.get(block_hash)
         return wanted is not None and self._engine().needs_certificate and (wanted.proven or bool(wanted.certificate))
-
-    def _has_faster(self, now: int, request: Request, unheard: Container[bytes], moving: Container[bytes]) -> bool:
-        """Return whether another peer, which was not slow recently, should get this request.
-
-        It must have room, and be so fast that it would have answered twice by now. Long overdue headers go to any.
-        """
-        if request.is_for_fetch:
-            return False
-        age, has_waited = now - request.asked, request.waited >= self.limits.overtake_ticks
-        is_late = age >= self.limits.slow + self._peers[request.peer].round_trip and request.peer not in unheard
-        if request.download is not None:
-            peers = map(self._peers.__getitem__, self._downloads.candidate_peers(now, request.download))
-            others = [peer for peer in peers if peer.slow_until <= now and peer is not self._peers[request.peer]]
-            if self._downloads.is_catching_up(now) or (request.peer in moving and age < self.limits.deadline):
-                # If our own line is full, a second answer would delay both. Quick full batches show that it is not.
-                others = [peer for peer in others if peer.sends_headers_quickly(self.limits)]
-            return any(has_waited or (is_late and not one.requests and age > 2 * one.round_trip) for one in others)
-        awaited = [one for one in map(self._queue.get, request.hashes) if one is not None and one.state is State.ASKED]
-        if not awaited or not (has_waited or is_late):
-            return False
-        gas = sum(request.hashes.values())
-        sources = (self._peers[peer] for peer in self._body_sources(now, awaited[0]) if peer != request.peer)
-        idle = [source for source in sources if source.has_room(self.limits) and not source.is_shunned(now)]
-        if has_waited:  # gas is no longer trusted as a size, and a peer of unknown speed gets its chance
-            return any(age > 2 * (peer.answer_ns or 0) for peer in idle)
-        return any(peer.answer_ns and age > 2 * peer.time_for(gas) for peer in idle)
 
     def _next_round(self, now: int, wanted: Wanted) -> bool:
         """Start a new *round*, in which each peer is asked for the body once; or drop the block after too many rounds.
@@ -662,7 +600,7 @@ class Sync:
         holders = [p for p, state in self._peers.items() if p == wanted.source or state.may_have(wanted.header.number)]
         failures_max = 2 * self.limits.rounds_max
         awaited = (p for p in holders if p not in wanted.refused and self._peers[p].failures < failures_max)
-        if self._body_sources(now, wanted) or any(self._must_have(p, wanted) for p in awaited):
+        if self._choice.body_sources(now, wanted) or any(self._must_have(p, wanted) for p in awaited):
             return False  # some are only busy or backed off
         wanted.refused.clear()
         wanted.rounds += 1
