@@ -7,6 +7,8 @@ import pytest
 from sync_world import GENESIS, TinyChain, World, certify, extend, silent
 
 from raclette.node.sync import Bodies, GetBodies, GetHeaders, Headers, SyncLimits
+from raclette.node.sync.patience import Patience
+from raclette.node.sync.peers import SyncPeer
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 
@@ -137,22 +139,19 @@ def test_fetch_adds_other_peers_although_the_engine_names_only_the_liar():
     assert seconds_until_stored(world, TRUE[-1], (LIAR,)) < 1.5
 
 
-def test_many_small_validators_cannot_lengthen_the_patience():
-    """They are two of five validators, but have only two of eleven seats."""
-    liars = (b"small 1", b"small 2")
-    world = validator_among({b"us": 3, HONEST: 3, b"down": 3, **dict.fromkeys(liars, 1)}, busy=liars)
-    for name in liars:
-        world.serve(name, STORED + TRUE[:4]).pause = 15 * SECOND
-    world.run(seconds=600, until=lambda: all(world.sync._peers[name].answer_ns for name in liars))
-    world.run(seconds=100)
-    assert world.chain.head == TRUE[3].header
-    for name in liars:
-        world.servers[name].behave, world.servers[name].pause = withholds_bodies, 0
-        world.servers[name].chain = UndecidedChain(STORED + TRUE)
-        world.carry(world.sync.fetch(world.now, name, TRUE[-1].hash))
-    world.run(seconds=5)
-    serve_undecided(world, HONEST)
-    assert seconds_until_stored(world, TRUE[-1], (HONEST,)) < 2 * PATIENCE_S + 1
+@pytest.mark.parametrize(
+    ("slow", "seconds"),
+    [((b"small 1", b"small 2"), PATIENCE_S), ((b"large",), PATIENCE_S), ((b"small 1", b"large"), 20)],
+)
+def test_patience_grows_only_if_more_than_f_seats_are_slow(slow, seconds):
+    """Of eleven seats, three may be faulty."""
+    seats = {b"us": 3, HONEST: 3, b"large": 3, b"small 1": 1, b"small 2": 1}
+    peers = {name: SyncPeer() for name in (*seats, b"stranger 1", b"stranger 2")}
+    for name in (*slow, b"stranger 1", b"stranger 2"):
+        peers[name].note_bodies(gas=1, elapsed_ns=10 * SECOND)
+        peers[name].note_headers_time(32, SECOND, SyncLimits())
+    patience = Patience(TinyChain(), SyncLimits(), peers, lambda: seats, lambda: True)
+    assert patience.duration() == patience.pace() == seconds * SECOND
 
 
 def test_feigned_arrival_delays_all_queued_blocks_by_one_patience_and_is_reported():
@@ -260,5 +259,6 @@ def test_fetch_keeps_no_body_behind_a_gap():
     serve_undecided(world, LIAR, skips_first_body)
     world.carry(world.sync.fetch(world.now, LIAR, TRUE[-1].hash))
     world.run(seconds=1)
+    assert world.servers[LIAR].asked == 2  # once for headers, and once for bodies
     assert world.penalties == [(LIAR, "no-bodies")]
     assert world.sync.stats()["fetches"] == 0
