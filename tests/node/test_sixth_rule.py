@@ -149,7 +149,7 @@ def test_patience_grows_only_if_more_than_f_seats_are_slow(slow, seconds):
     peers = {name: SyncPeer() for name in (*seats, b"stranger 1", b"stranger 2")}
     for name in (*slow, b"stranger 1", b"stranger 2"):
         peers[name].note_bodies(gas=1, elapsed_ns=10 * SECOND)
-        peers[name].note_headers_time(32, SECOND, SyncLimits())
+        peers[name].note_headers_time(32, SECOND)
     patience = Patience(TinyChain(), SyncLimits(), peers, lambda: seats, lambda: True)
     assert patience.duration() == patience.pace() == seconds * SECOND
 
@@ -210,6 +210,38 @@ def test_far_validator_catches_up_at_nearly_the_honest_pace(trick, strangers, li
         server.pause = 0 if trick == "stops" else 3_500 * MILLISECOND
     world.serve(HONEST, long_chain())
     assert seconds_until_stored(world, long_chain()[-1], ()) < 40
+
+
+@pytest.mark.slow
+def test_liar_that_answers_at_once_with_one_body_does_not_get_the_whole_download():
+    def sends_one_body(request, answer):
+        return answer._replace(items=answer.items[:1]) if isinstance(request, GetBodies) else answer
+
+    world = validator_among(FOUR_EQUALS)
+    world.serve(LIAR, long_chain(), sends_one_body)
+    world.run(seconds=1)
+    world.serve(HONEST, long_chain())
+    assert seconds_until_stored(world, long_chain()[-1], ()) < 20
+
+
+def test_claimed_head_without_a_certificate_is_not_downloaded():
+    """The engine would decline it, and each stall would download it again."""
+    world, requests = validator_among(FOUR_EQUALS), []
+    for block in STORED:
+        world.chain.insert(block)
+    server = serve_undecided(world, HONEST, lambda request, answer: requests.append(request) or answer)
+    server.height, server.head = TRUE[0].number, TRUE[0].hash
+    seconds_until_stored(world, TRUE[0], (), limit=20)
+    assert any(isinstance(request, GetHeaders) and request.target for request in requests)
+    assert not any(isinstance(request, GetBodies) for request in requests)
+
+
+def test_no_validator_is_reported_if_more_than_f_seats_seem_to_delay():
+    patience = Patience(TinyChain(), SyncLimits(), {}, lambda: FOUR_EQUALS, lambda: True)
+    patience.note_delay(10 * SECOND, LIAR, since=0)
+    assert patience.delays(10 * SECOND) == {LIAR: 10 * SECOND}
+    patience.note_delay(10 * SECOND, HONEST, since=0)
+    assert patience.delays(10 * SECOND) == {}
 
 
 @pytest.mark.parametrize("link", LINKS)

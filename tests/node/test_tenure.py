@@ -10,7 +10,7 @@ from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transfer
 from raclette.engine.effects import Send
 from raclette.engine.events import Received
-from raclette.primitives.units import SECOND
+from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
 from raclette.protocols.pbft.messages import NewView, Status
 from raclette.sim.config import with_defaults
@@ -161,21 +161,23 @@ def test_single_view_change_does_not_end_a_view_without_a_block() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("replicas", "tenure_ms", "doublings"), [(7, 20_000, 0), (10, 20_000, 0), (7, 0, 2)])
-def test_failures_of_f_primaries_double_no_timeout_under_a_tenure(replicas, tenure_ms, doublings) -> None:
+@pytest.mark.parametrize(("replicas", "tenure_ms", "doublings"), [(4, 20_000, 0), (10, 20_000, 2), (4, 0, 1)])
+def test_failures_of_f_primaries_lengthen_no_tenure_and_the_first_no_timeout(replicas, tenure_ms, doublings) -> None:
     faults = (replicas - 1) // 3
     network = Network(replicas, tenure_ms=tenure_ms)
     network.start(*range(faults, replicas))
     network.submit(faults, network.payment(0, 0))
-    timeouts = set()
+    timeouts, tenures = set(), set()
     while not network.node(faults).chain.finalized.number:
         network.run(1)
         timeouts |= network.states("view_timeout_ms", faults)
+        tenures.add(network.node(faults).engine.inner.tenure._length)
     assert max(timeouts) == TIMEOUT_MS << doublings
+    assert len(tenures) == 1
 
 
 @pytest.mark.slow
-def test_timeout_doubles_once_more_than_f_primaries_have_failed() -> None:
+def test_timeout_and_tenure_grow_once_more_than_f_primaries_have_failed() -> None:
     network = Network()
     network.keep = lambda sender, receiver, sent: sent.kind != "pre-prepare"
     network.start()
@@ -183,6 +185,8 @@ def test_timeout_doubles_once_more_than_f_primaries_have_failed() -> None:
     network.run(2 * TIMEOUT_MS + 1_000)
     assert network.states("view") == {2}
     assert network.states("view_timeout_ms") == {2 * TIMEOUT_MS}
+    network.run(2 * TIMEOUT_MS)
+    assert network.node(0).engine.inner.tenure._length == 4 * 4 * TIMEOUT_MS * MILLISECOND
 
 
 @pytest.mark.parametrize("members", [4, 22, 101])

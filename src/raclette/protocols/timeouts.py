@@ -64,6 +64,11 @@ class Patience:
         """The timeout of the next turn in milliseconds."""
         return self.after(0)
 
+    @property
+    def late_leader_count(self) -> int:
+        """The number of leaders that `confirms_delay` has recorded since the last fast block."""
+        return len(self._late_leaders)
+
     def after(self, more: int) -> int:
         """Return the timeout in milliseconds after `more` further doublings."""
         return min(self.ceiling_ms, self._base_ms << min(self.doublings + more, DOUBLINGS_MAX))

@@ -153,8 +153,8 @@ def _faulty_validator(facts: Facts, past: FactHistory) -> str | None:
 
 def _delaying_validator(facts: Facts, past: FactHistory) -> str | None:
     problems = [
-        f"validator {_names_of(facts, (peer,))} has kept this node waiting for blocks for {delay // SECOND} s, while "
-        "another peer answered at once"
+        f"validator {_names_of(facts, (peer,))} has kept this node waiting for {delay // SECOND} s, for blocks that "
+        "another peer then sent at once"
         for peer, delay in facts.delays.items()
     ]
     return "; ".join(problems[:NAMED_MAX]) or None

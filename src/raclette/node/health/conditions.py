@@ -213,7 +213,7 @@ class Facts:
     # the fault for which it is rationed, unless another validator can have provoked that.
     flood_percent: Mapping[bytes, int] = field(default_factory=dict, kw_only=True)
     wrongdoers: Mapping[bytes, str] = field(default_factory=dict, kw_only=True)
-    # By validator: how long (ns) it has lately withheld requested blocks, while another peer answered at once.
+    # By validator: how long (ns) it has lately withheld blocks that another peer then sent at once.
     delays: Mapping[bytes, int] = field(default_factory=dict, kw_only=True)
     # Whether the node has got any approval for the next term or a withdrawal of one, even if it no longer counts.
     has_seen_proposal: bool = False

@@ -89,7 +89,9 @@ class FetchStarter:
             earliest = min(self._peers[peer].last_fetch_at for peer in claimants)
             peer = self._random.choice([peer for peer in claimants if self._peers[peer].last_fetch_at == earliest])
             mark("claim-fetched")
-            self._fetches.start(now, peer, claims[peer].head_hash, owner=None)
+            # With many blocks missing, a validator is idle only if another peer holds up the queue or its headers.
+            leads = self._is_far_ahead(peer) and self._patience.votes() and not self._patience.is_line_slow()
+            self._fetches.start(now, peer, claims[peer].head_hash, owner=None, leads=leads)
             self._took_over_at, self._is_claim_next = now, False
 
     def _start_in_turn(self, now: int, free: list[bytes], *, even_if_queued: bool, even_if_far: bool) -> bool:

@@ -45,7 +45,8 @@ class RunningFetch:
     requested: tuple[bytes, ...] = ()  # the hashes in its open request for bodies
     bodies: dict[bytes, Body] = field(default_factory=dict)  # received, and not imported yet
     has_imported: bool = False  # whether it was the first to bring a block of this round
-    # Whether it has taken over from a stalled main download, and has brought a block in each round since.
+    # Whether it has taken over from the main download, and has brought a block in each round since. It then leaves no
+    # body to other sources.
     leads: bool = False
 
     @property
@@ -84,10 +85,10 @@ class Fetches:
         # The blocks that were handed to the node, until it reports the result.
         self.importing: dict[bytes, RunningFetch] = {}
 
-    def start(self, now: int, peer: bytes, target: bytes, owner: bytes | None) -> None:
+    def start(self, now: int, peer: bytes, target: bytes, owner: bytes | None, *, leads: bool = False) -> None:
         """Ask a peer that serves no fetch for the headers up to `target`."""
         self._requests.peers[peer].last_fetch_at = now
-        self.running[peer] = RunningFetch(HeaderDownload(peer, target), owner, started_at=now)
+        self.running[peer] = RunningFetch(HeaderDownload(peer, target), owner, started_at=now, leads=leads)
         self._ask_headers(now, self.running[peer])
 
     def end(self, peer: bytes) -> None:
@@ -116,7 +117,7 @@ class Fetches:
     def after_headers(self, now: int, fetch: RunningFetch, useful: int) -> None:
         """Begin a round with the `useful` headers that `HeaderCheck` has accepted, or end a fruitless fetch."""
         download, state = fetch.download, self._requests.peers[fetch.peer]
-        fetch.round_began_at, fetch.justified, fetch.has_imported = now, self._count_justified(download), False
+        fetch.round_began_at, fetch.justified, fetch.has_imported = now, self._count_justified(fetch), False
         if download.lost:
             # The branch leaves ours below our final block. A peer that has named it will stay on it for a while.
             if fetch.owner in (None, fetch.peer):
@@ -127,8 +128,10 @@ class Fetches:
         if not useful or (download.deep and download.held) or (download.ended and not fetch.justified):
             self.end(fetch.peer)
 
-    def _count_justified(self, download: HeaderDownload) -> int:
-        """Count the held headers up to the last that has evidence: work, a certificate, or the target's hash."""
+    def _count_justified(self, fetch: RunningFetch) -> int:
+        """Count the held headers up to the last that has evidence: work, a certificate, or the engine's request."""
+        download = fetch.download
+        requested = None if fetch.owner is None else download.target  # a claimed head is only the peer's word
         if not self._engine().needs_certificate:
             return len(download.held)
         # Without terms, only the engine can judge a certificate (RELAY-8), and does so after the blocks below it.
@@ -137,7 +140,7 @@ class Fetches:
         count = 0
         for index, (header, certificate) in enumerate(download.held):
             is_certified = certificate and (vouches_for_ancestors or count == index)
-            if is_certified or header.hash == download.target or header.number <= download.proven_height:
+            if is_certified or header.hash == requested or header.number <= download.proven_height:
                 count = index + 1
         return count
 

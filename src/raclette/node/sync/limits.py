@@ -98,8 +98,8 @@ class SyncLimits:
     # The most wanted blocks on the list of one peer that has named them.
     fetches_per_peer: int = 8
     # The distance in blocks that counts as far behind. (1) While the queue has more headers, named blocks are left to
-    # the main download, unless that fails to bring this many in one pace. (2) A fetch requests this many headers at
-    # once. (3) While more decided blocks are queued, votes further above our head are useless (`Sync.ceiling`).
+    # the main download, unless that takes too long. (2) A fetch requests this many headers at once.
+    # (3) While more decided blocks are queued, votes further above our head are useless (`Sync.ceiling`).
     fetch_gap: int = 32
     # Peers that are asked for a named block before it is given up, until the engine asks for it again.
     fetch_peers_max: int = 4

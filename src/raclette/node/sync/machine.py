@@ -30,7 +30,7 @@ order. It ends with `_finish_event`, which starts whatever the event has made po
 `mark` labels a rare branch that randomised tests must reach.
 """
 
-from collections.abc import Callable, Collection, Container, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
 
 from raclette.chain.block import Block
 from raclette.chain.roots import ordered_root
@@ -100,7 +100,7 @@ class Sync:
         limits, queue, requests = self.limits, self._queue, self._requests
         self._patience = patience = Patience(chain, limits, self._peers, seats, votes)
         self._downloads = DownloadScheduler(chain, engine, random, total_weight, limits, queue, requests, patience)
-        self._choice = PeerChoice(limits, self._peers, queue, self._downloads, patience)
+        self._choice = PeerChoice(limits, self._peers, queue, self._downloads)
         self._fetches = fetches = Fetches(
             chain, engine, limits, requests, patience, root=root, is_coming=self._is_coming, assembled=assembled
         )
@@ -304,9 +304,9 @@ class Sync:
             self._punish(now, peer, fault.reason)
             return self._finish_event(now)
         quickly = self._peers[peer].note_answer(now - request.asked, self.limits)
-        self._peers[peer].note_headers_time(useful_headers, now - request.asked, self.limits)
-        if quickly and (download.queued or download.held):
-            self._note_delays(now, peer)
+        self._peers[peer].note_headers_time(useful_headers, now - request.asked)
+        if quickly and download.target and download.held:
+            self._note_delays(now, (other for other in self._requests if not other.hashes and other.peer != peer))
         # `accept` has left two lists in the download: `proven` has stored blocks with their newly received
         # certificates, and `queued` the headers that it has added to the queue.
         for header, certificate in download.proven:
@@ -413,17 +413,18 @@ class Sync:
             sync_peer.failed(now, self.limits)
 
     def _note_bodies_time(self, now: int, request: Request, first_hash: bytes) -> None:
-        """Time an answer with bodies. A quick one shows that any long wait for another validator was its doing."""
-        if self._peers[request.peer].note_answer(now - request.asked, self.limits):
-            self._note_delays(now, request.peer)
-            wanted, sender = self._queue.get(first_hash), self._arriving_from(first_hash)
-            if wanted is not None and sender is not None:
-                self._patience.note_delay(now, sender, since=wanted.queued_at)
+        """Time an answer with bodies. A quick one shows that a long wait for the same block was another's doing."""
+        if not self._peers[request.peer].note_answer(now - request.asked, self.limits):
+            return
+        rivals = (other for other in self._requests if first_hash in other.hashes and other.peer != request.peer)
+        self._note_delays(now, rivals)
+        wanted, sender = self._queue.get(first_hash), self._arriving_from(first_hash)
+        if wanted is not None and sender is not None:
+            self._patience.note_delay(now, sender, since=wanted.queued_at)
 
-    def _note_delays(self, now: int, quick_peer: bytes) -> None:
-        for request in self._requests:
-            if request.peer != quick_peer:
-                self._patience.note_delay(now, request.peer, since=request.asked)
+    def _note_delays(self, now: int, requests: Iterable[Request]) -> None:
+        for request in requests:
+            self._patience.note_delay(now, request.peer, since=request.asked)
 
     # Results of imports
 

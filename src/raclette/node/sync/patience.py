@@ -5,7 +5,6 @@ The clocks here depend on nothing that f faulty validators or any number of othe
 """
 
 from collections.abc import Callable, Mapping
-from operator import attrgetter
 from typing import NamedTuple
 
 from raclette.engine.contract import ChainView
@@ -17,7 +16,6 @@ from raclette.primitives.units import MINUTE
 DELAY_SHOWN = 1 * MINUTE
 # Fetches beside the main download repeat its headers, and may take this fraction of the line for that.
 _HEADERS_SHARE_DIVISOR = 16
-_HEADERS_NS = attrgetter("headers_ns")
 
 
 class _Goal(NamedTuple):
@@ -62,15 +60,18 @@ class Patience:
         return max(self._limits.deadline, min(2 * self._honest_time(lambda peer: peer.answer_ns or 0), self._longest))
 
     def pace(self) -> int:
-        """Return the time that the main download gets for `fetch_gap` blocks, and between two fetches beside it.
+        """Return the time for which the main download runs alone, and between two fetches beside it.
 
         That is one patience, or more if the headers of those fetches would take much of this node's line.
         """
-        return max(self.duration(), min(_HEADERS_SHARE_DIVISOR * self._honest_time(_HEADERS_NS), self._longest))
+        return max(self.duration(), min(_HEADERS_SHARE_DIVISOR * self._headers_time(), self._longest))
 
     def is_line_slow(self) -> bool:
         """Return whether the headers of one round of a fetch take long, even from an honest validator."""
-        return self._honest_time(_HEADERS_NS) > self._limits.tick
+        return self._headers_time() > self._limits.tick
+
+    def _headers_time(self) -> int:
+        return self._honest_time(lambda peer: peer.transfer_ns_of_headers(self._limits.fetch_gap))
 
     def _honest_time(self, time_of: Callable[[SyncPeer], int]) -> int:
         """Return the greatest time that validators with more seats than can be faulty have needed; 0 if there is none.
@@ -87,13 +88,13 @@ class Patience:
         return 0
 
     def expect(self, now: int, missing: int) -> None:
-        """Start the clock for the next `missing` blocks, up to `fetch_gap`, unless earlier ones are still expected.
+        """Start the clock for the `missing` blocks, unless earlier ones are still expected.
 
-        The goal stays fixed until it is reached, so a liar gains no time by letting single blocks through.
+        The goal stays fixed until it is reached, so a liar gains no time by letting some blocks through.
         """
         head = self._chain.head.number
         if self._goal is None or head >= self._goal.height:
-            self._goal = _Goal(head + min(max(missing, 1), self._limits.fetch_gap), now)
+            self._goal = _Goal(head + max(missing, 1), now)
 
     def expect_nothing(self) -> None:
         """Stop the clock, since nothing shows that a block is missing."""
@@ -104,15 +105,20 @@ class Patience:
         return 0 if self._goal is None else now - self._goal.since
 
     def is_stalled(self, now: int) -> bool:
-        """Return whether the expected blocks have not all come at the `pace`."""
+        """Return whether the expected blocks have not all come within one `pace`."""
         return self.waited(now) >= self._limits.deadline and self.waited(now) >= self.pace()
 
     def note_delay(self, now: int, peer: bytes, since: int) -> None:
-        """Note that another peer has answered at once while this node has been waiting for `peer` from `since` on."""
+        """Note that another peer has sent at once what this node has been expecting from `peer` from `since` on."""
         if now - since >= self._limits.deadline and peer in self.seats() and now - since >= self.duration():
             self._delays = {one: delay for one, delay in self._delays.items() if now - delay.noted_at < DELAY_SHOWN}
             self._delays[peer] = _Delay(now - since, now)
 
     def delays(self, now: int) -> dict[bytes, int]:
-        """Return the validators that have recently kept this node waiting for over a patience, each with the time."""
-        return {peer: delay.duration for peer, delay in self._delays.items() if now - delay.noted_at < DELAY_SHOWN}
+        """Return the validators that have recently kept this node waiting for over a patience, each with the time.
+
+        If they have more seats than can be faulty, this node's own line is to blame, and none is returned.
+        """
+        delays = {peer: delay.duration for peer, delay in self._delays.items() if now - delay.noted_at < DELAY_SHOWN}
+        seats = self.seats() if delays else {}
+        return delays if 3 * sum(seats.get(peer, 0) for peer in delays) < sum(seats.values()) else {}

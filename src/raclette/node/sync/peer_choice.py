@@ -1,14 +1,13 @@
 """Choice of the peer for a queued body, and of the requests that a faster peer should take over.
 
 One missing body holds up the import of all later blocks, so sync prefers quick peers. But all answers share this node's
-own line, on which a second copy would delay both. RELAY-n are rules of spec/relay.md, and REP-n of spec/repetition.md.
+own line, on which a second copy would delay both. REP-n are rules of spec/repetition.md.
 """
 
 from collections.abc import Container, Mapping
 
 from raclette.node.sync.download_scheduler import DownloadScheduler
 from raclette.node.sync.limits import SyncLimits
-from raclette.node.sync.patience import Patience
 from raclette.node.sync.peers import ROUND_TRIP_MAX, SyncPeer
 from raclette.node.sync.queue import BlockQueue, State, Wanted
 from raclette.node.sync.requests import Request
@@ -23,10 +22,9 @@ class PeerChoice:
         peers: Mapping[bytes, SyncPeer],
         queue: BlockQueue,
         downloads: DownloadScheduler,
-        patience: Patience,
     ) -> None:
         self._limits, self._peers, self._queue = limits, peers, queue
-        self._downloads, self._patience = downloads, patience
+        self._downloads = downloads
 
     def body_peer(self, now: int, wanted: Wanted) -> bytes | None:
         """Return the least busy, then fastest, peer that may have the body; a slow one only if no other is left."""
@@ -35,26 +33,12 @@ class PeerChoice:
         # A far peer would only hold up the import, if another sends all the bodies ahead in less than its round trip.
         best_ns = min((self._peers[peer].answer_ns or ROUND_TRIP_MAX for peer in quick), default=0)
         quick = [peer for peer in quick if self._peers[peer].round_trip <= self._limits.slow + 4 * best_ns]
-        if self._patience.votes():
-            quick = self._without_laggards(quick)
         # REP-6: once a peer has refused the body, prefer the `source`, which sent the header. Otherwise each other peer
         # in turn could delay the block by an empty answer. But do not wait for a source that is not quick to answer.
         if wanted.refused and wanted.source in quick and not self._peers[wanted.source].awaits_slow_answer:
             quick = [wanted.source]
         free = [peer for peer in quick or candidates if not self._peers[peer].is_busy(self._limits)]
         return min(free, key=lambda peer: (self._peers[peer].requests, self._peers[peer].answer_ns or 0), default=None)
-
-    def _without_laggards(self, peers: list[bytes]) -> list[bytes]:
-        """Return the validators among `peers` that are about as fast as the fastest; all peers if that is slow.
-
-        Each source can hold up the whole window by answering just in time (RELAY-21). An untried validator counts as
-        barely quick, so that a new link does not give a liar another try.
-        """
-        validators, slow = self._patience.seats(), self._limits.slow
-        times = {peer: self._peers[peer].answer_ns or slow for peer in peers if peer in validators}
-        if not times or (best_ns := min(times.values())) > slow:
-            return peers
-        return [peer for peer, answer_ns in times.items() if answer_ns <= self._limits.tick // 2 + 4 * best_ns]
 
     def body_sources(self, now: int, wanted: Wanted) -> list[bytes]:
         """Return the available peers that may have the body."""

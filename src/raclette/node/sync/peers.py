@@ -74,7 +74,7 @@ class SyncPeer:
         "first",
         "head_hash",
         "header_batch",
-        "headers_ns",
+        "headers_timing",
         "height",
         "held_until",
         "is_refuted",
@@ -135,7 +135,7 @@ class SyncPeer:
         self.round_trip = 0
         # Headers asked for at once: more while answers come whole and in time, fewer when they do not.
         self.header_batch = HEADERS_FIRST
-        self.headers_ns = 0  # the time for `fetch_gap` headers, by its last answer with many; 0 if unknown
+        self.headers_timing = (0, 1)  # the time of its last answer with many headers, and their number
         # Multiple of the normal deadline that an answer may take: above 1 for a peer that has answered late.
         self.patience = 1
 
@@ -285,17 +285,22 @@ class SyncPeer:
         if 0 < self.owed - self.requests <= self.owed_from_before:
             self.slow_until = 0
 
-    def note_headers_time(self, count: int, elapsed_ns: int, limits: SyncLimits) -> None:
+    def note_headers_time(self, count: int, elapsed_ns: int) -> None:
         """Measure the peer's speed by an answer with `count` headers, unless they are too few to tell."""
         if count >= HEADERS_MIN:
-            self.headers_ns = elapsed_ns * limits.fetch_gap // max(count, limits.fetch_gap)
+            self.headers_timing = elapsed_ns, count
+
+    def transfer_ns_of_headers(self, count: int) -> int:
+        """Estimate the time in which the peer sends so many headers, apart from the round trip; 0 if unknown."""
+        elapsed_ns, measured = self.headers_timing
+        return max(0, elapsed_ns - self.round_trip) * count // measured
 
     def sends_headers_quickly(self, limits: SyncLimits) -> bool:
         """Return whether its batch has grown, and a first batch would by now take no longer than `limits.slow`.
 
-        The growth alone says little, since a peer's first answer also sets its round trip, and so counts as quick.
+        The growth alone says little: a peer's first answer counts as quick, until later ones show a shorter round trip.
         """
-        return self.header_batch > HEADERS_FIRST and self.headers_ns * HEADERS_FIRST <= limits.slow * limits.fetch_gap
+        return self.header_batch > HEADERS_FIRST and self.transfer_ns_of_headers(HEADERS_FIRST) <= limits.slow
 
     def adapt_header_batch(self, count: int, *, quickly: bool) -> None:
         """Double the header batch if a quick answer's `count` filled it; cap it after a slow answer."""

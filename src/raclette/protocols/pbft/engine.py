@@ -323,7 +323,7 @@ class PbftEngine(DecidingEngine):
             self._has_pending = censored
             self.timers.on_progress()
         if core.gave_up:
-            self.timers.on_view_change(needs_evidence=self.tenure.is_limited)
+            self.timers.on_view_change(has_tenure=self.tenure.is_limited)
             self._views_failed += 1
         if core.me is None:
             view_needed = False

@@ -56,7 +56,7 @@ class Tenure:
 
     @property
     def _length(self) -> int:
-        return max(self._configured_ms * MILLISECOND, TIMEOUTS_MIN * self._timeout)
+        return max(self._configured_ms, TIMEOUTS_MIN * self._timers.confirmed_timeout_ms) * MILLISECOND
 
     def update(self) -> None:
         """Note whether the current event has begun or ended a view, or finalised a block. Call at its end."""
@@ -102,7 +102,7 @@ class Tenure:
     def next_view(self) -> int:
         """Return the first later view whose primary has kept up within the last tenure (PBFT-82)."""
         core, committee = self.core, self.core.committee
-        since = core.now - self._length
+        since = core.now - max(self._length, TIMEOUTS_MIN * self._timeout)
         kept_up = {replica for replica, at in self._kept_up_at.items() if at >= since}
         kept_up |= set() if core.me is None else {core.me}
         if committee.weigh(kept_up) < committee.quorum:  # this replica has heard too little to judge the others

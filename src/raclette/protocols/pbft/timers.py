@@ -35,6 +35,8 @@ class Timers:
         self.core = core
         parameters = core.parameters
         self.patience = Patience(core.committee, parameters.view_timeout_ms, parameters.view_timeout_cap_ms)
+        # The timeout without the doublings that faulty primaries alone may have caused (PBFT-85).
+        self.confirmed_timeout_ms = self.patience.ms
         # The (view, active) for which the view timer runs, or None if stopped. `active` is False during a view change.
         self._timed_view: tuple[int, bool] | None = None
         # (Start, duration) of the last view timer in ns, kept after it stops. The duration is a divisor, hence the 1.
@@ -72,15 +74,14 @@ class Timers:
             return True
         return False
 
-    def on_view_change(self, *, needs_evidence: bool) -> None:
-        """Double the timeout after leaving a view that failed (PBFT-55).
-
-        With `needs_evidence`, primaries with more than f seats must have failed, so that liars cannot lengthen the
-        timeout, and with it their tenure (PBFT-85).
-        """
-        failed_primary = self.core.committee.primary(self.core.view - 1)
-        if not needs_evidence or self.patience.confirms_delay(failed_primary):
-            self.patience.lengthen(self.core.view)
+    def on_view_change(self, *, has_tenure: bool) -> None:
+        """Double the timeout after leaving a view that failed (PBFT-55); under a tenure, see PBFT-85."""
+        patience = self.patience
+        is_confirmed = patience.confirms_delay(self.core.committee.primary(self.core.view - 1))
+        if is_confirmed or patience.late_leader_count > 1 or not has_tenure:
+            patience.lengthen(self.core.view)
+        if is_confirmed:
+            self.confirmed_timeout_ms = patience.ms
 
     def on_hand_over(self) -> None:
         """Ignore late votes of a view whose tenure has ended, since that view has not failed (PBFT-83)."""
@@ -92,6 +93,7 @@ class Timers:
         # Report the time used and the time allowed; `on_final` then decides whether to halve the timeout.
         self.patience.on_turn(timeout if self._timed_view is None else self.core.now - started_at, timeout)
         self.patience.on_final()
+        self.confirmed_timeout_ms = min(self.confirmed_timeout_ms, self.patience.ms)
         # Make `on_lost` ignore earlier views, since their late messages say nothing about the present network.
         self.patience.since = self.core.view
 

@@ -200,15 +200,13 @@ class Patience(quorum_rules.Patience):
         self._failed: dict[int, tuple[tuple[int, int], set[int]]] = {}
 
     def must_double(self, replica: Replica) -> bool:
-        """Under a tenure, demand a doubling once primaries with more than f seats have failed in a row (PBFT-85)."""
+        """Under a tenure, demand a doubling once a second primary has failed in a row (PBFT-85)."""
         core = replica.engine.core
         position = replica.boots, core.final.number
         noted_at, failed = self._failed.get(replica.place, (position, set()))
         failed = (failed if noted_at == position else set()) | {core.committee.primary(core.view - 1)}
         self._failed[replica.place] = position, failed
-        weights = quorum_rules.weights_of(replica.world)
-        has_evidence = sum(weights[primary] for primary in failed) > quorum_rules.faults_of(sum(weights))
-        return has_evidence or not replica.engine.tenure.is_limited
+        return len(failed) > 1 or not replica.engine.tenure.is_limited
 
     def gives_up(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> bool:
         """Return whether the replica abandoned a failed view in this event, which doubles its timeout."""

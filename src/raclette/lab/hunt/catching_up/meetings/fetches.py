@@ -92,14 +92,14 @@ def _check_wait(node: SyncingNode, fetch: RunningFetch) -> Iterator[str]:
 
 
 def _check_evidence(node: SyncingNode, fetch: RunningFetch, ask: GetBodies) -> Iterator[str]:
-    """Check that the requested bodies are the fetch's own, and lie at or below a certificate or its target."""
+    """Check that the requested bodies are the fetch's own, and lie at or below a certificate or a named block."""
     held = fetch.download.held
     hashes = [header.hash for header, _ in held]
     if not ask.hashes or not set(ask.hashes) <= set(hashes):
         yield f"{fetch.peer!r} is asked for bodies whose headers it has not sent"
     elif node.rules.needs_certificate:
         above = held[hashes.index(ask.hashes[-1]) :]
-        vouching = (fetch.download.target, node.rules.reset)
+        vouching = (node.rules.reset, *([] if fetch.owner is None else [fetch.download.target]))
         has_proof = any(certificate or header.hash in vouching for header, certificate in above)
         if not has_proof and above[0][0].number > node.proven:
             yield f"the body of block {above[0][0].number} is requested without any evidence"

@@ -108,11 +108,6 @@ class SyncingNode:
         ready = [peer for peer, at in self.body_holders(wanted).items() if at <= self.now]
         quick = [peer for peer in ready if not self.is_shunned(peer)]
         quick = [peer for peer in quick if not any(self._is_far(peer, beside=other) for other in quick)]
-        # RELAY-21: among quick validators, a voting node uses only those that keep up with the fastest.
-        slow, validators = self.sync.limits.slow, self.rules.validators()
-        times = {peer: self.sync._peers[peer].answer_ns or slow for peer in quick if peer in validators}
-        if times and min(times.values()) <= slow:
-            quick = [peer for peer in times if times[peer] - 4 * min(times.values()) <= self.sync.limits.tick // 2]
         is_source_next = wanted.refused and wanted.source in quick
         return [wanted.source] if is_source_next and not self._owes_slow_answer(wanted.source) else quick or ready
 
