@@ -12,7 +12,7 @@ from raclette.chain.block import BLOCK_BYTES_MAX
 from raclette.node.consensus.body_fetcher import INCLUDED_BYTES_MAX
 from raclette.node.peers.pulls import LARGE_BYTES
 from raclette.protocols.mysticeti import contents
-from raclette.protocols.mysticeti.availability import CACHED_ABOVE_BYTES, PROBE_SINCE
+from raclette.protocols.mysticeti.availability import CACHED_ABOVE_BYTES, PROBE_SINCE, UNPROBED_BYTES_MAX
 from raclette.protocols.mysticeti.messages import Vertex, Want
 
 pytestmark = pytest.mark.slow
@@ -154,14 +154,15 @@ def record_messages(world: StoryWorld) -> list[Any]:
     return messages
 
 
-def test_mysticeti_large_pooled_transactions_need_no_probe() -> None:
+@pytest.mark.parametrize(("size", "is_probed"), [(LARGE, False), (UNPROBED_BYTES_MAX // 4, True)])
+def test_mysticeti_large_pooled_transactions_need_a_probe_only_above_the_limit(size: int, is_probed: bool) -> None:
     world = StoryWorld("mysticeti")
     world.delay = (10, 10)
     world.crash(3)
     messages = record_messages(world)
-    world.submit(*((b"entry %d" % number).ljust(LARGE) for number in range(20)))
+    world.submit(*((b"entry %d" % number).ljust(size) for number in range(20)))
     assert world.run_until(lambda: world.included_everywhere(world.submitted), ms=3_000)
-    assert {type(message) for message in messages} & {Vertex, Want} == {Vertex}
+    assert any(isinstance(message, Want) for message in messages) == is_probed
 
 
 @pytest.mark.parametrize(("size", "is_probed"), [(CACHED_ABOVE_BYTES + 1, False), (CACHED_ABOVE_BYTES, True)])

@@ -7,7 +7,7 @@ a Byzantine author has given to us alone, every peer would wait for our uplink. 
 
 - It is *light*: it leads to at most `LIGHT_BYTES` of any one author that peers may lack. They do not lack what our
   earlier vertices lead to, what is ordered, an executable transaction of our mempool, which gossip brings them, or a
-  large one of the last blocks, which they cache.
+  large one of the last blocks, which they cache. Since that is a guess, it counts only up to `UNPROBED_BYTES_MAX`.
 - Its *holders*, the replicas that have sent it to us, include all active replicas. We *probe* the others with a WANT,
   which a replica of any release answers with the vertex if that is in its graph (MYS-26).
 
@@ -34,6 +34,9 @@ if TYPE_CHECKING:
 
 # MYS-25: the bytes of one author that a reference may oblige us to send to a peer. At 1 Mbit/s they take 66 ms.
 LIGHT_BYTES = 8 * KIBIBYTE
+# MYS-25: the bytes of one author that a reference may lead to at all without a probe. Our mempool only suggests what
+# peers have: a liar can give them small transactions that conflict with our large ones.
+UNPROBED_BYTES_MAX = 512 * KIBIBYTE
 # A node caches the transactions of its latest blocks that are larger than this, and so does not fetch them again.
 CACHED_ABOVE_BYTES = KIBIBYTE
 # The approximate size of an encoded reference.
@@ -52,11 +55,13 @@ PROBE_SINCE = 2**62
 
 @dataclass(slots=True)
 class _Load:
-    """The bytes of one vertex that peers may lack. Both counts leave out the part that every vertex has."""
+    """The bytes of one vertex that peers may lack. The counts leave out the part that every vertex has."""
 
     reference_bytes: int
     # An upper bound, which each comparison with the mempool may lower.
     transaction_bytes: int
+    # All its transactions, whether or not peers seem to have them.
+    body_bytes: int
     # The time (ns) of the last comparison; None before the first.
     compared_at: int | None = None
 
@@ -106,7 +111,8 @@ class Availability:
         surplus_references = max(0, len(vertex.parents) - 2 * core.committee.size)
         transactions = () if vertex.block is None else vertex.block.transactions
         if surplus_references or transactions:
-            self._loads[ref] = _Load(surplus_references * REF_BYTES, sum(map(len, transactions)))
+            body_bytes = sum(map(len, transactions))
+            self._loads[ref] = _Load(surplus_references * REF_BYTES, body_bytes, body_bytes)
 
     def received(self, ref: Ref, peer: bytes) -> None:
         """Note that a peer has sent a vertex. If it is a replica and we have probed for the vertex, it is a holder."""
@@ -209,8 +215,12 @@ class Availability:
         ordered = self._core.order.ordered or ()
         unordered = [ref for ref in refs if ref not in ordered]
         upper_bounds: Counter[int] = Counter()
+        body_bytes: Counter[int] = Counter()
         for ref in unordered:
             upper_bounds[ref.author] += self._loads[ref].size
+            body_bytes[ref.author] += self._loads[ref].body_bytes
+        if max(body_bytes.values(), default=0) > UNPROBED_BYTES_MAX:
+            return False
         # A comparison walks the whole mempool, so make one only where it can change the result.
         sizes: Counter[int] = Counter()
         for ref in unordered:
