@@ -42,5 +42,5 @@ def test_drawn_bursts_pass(protocol, seed):
 def test_nodes_that_push_everything_and_ask_again_break_the_invariant(monkeypatch):
     monkeypatch.setattr(gossip_handler, "_offers", lambda sizes, *limits, **more: [0] * len(sizes))
     monkeypatch.setattr(Network, "busy_peers", lambda network, node: set())
-    breaches = play_burst(BurstSchedule("pbft", 1, count=48, kbit_per_s=2_000), "bursts").breaches
+    breaches = play_burst(BurstSchedule("pbft", 1, count=60, kbit_per_s=2_000), "bursts").breaches
     assert [breach.checker for breach in breaches] == ["efficiency", "efficiency"]

@@ -17,7 +17,7 @@ from raclette.lab.hunt.catching_up.schedule import ALONE, DOWN, FRESH, KINDS, La
 from raclette.lab.hunt.tactics import TURNS, tactic_of
 from raclette.node.gate import _TrueClaims
 from raclette.node.peers import scores
-from raclette.node.sync import download_scheduler
+from raclette.node.sync import download_scheduler, fetches
 from raclette.node.sync.machine import Sync
 from raclette.node.sync.peers import SyncPeer
 from raclette.node.sync.queue import BlockQueue
@@ -94,7 +94,8 @@ def test_two_parts_of_a_network_find_the_last_block_that_both_have(monkeypatch: 
     """The common ancestor is genesis, and each side has made a dozen blocks since."""
     parted = LateSchedule("nakamoto", 1, votes=True, grown=0, returns=(Return(ALONE, missed=1, apart=60),))
     assert play(parted, "catching-up").checkers == ()
-    monkeypatch.setattr(download_scheduler, "make_locator", lambda chain, *first: make_locator(chain, *first)[:-1])
+    for module in (download_scheduler, fetches):
+        monkeypatch.setattr(module, "make_locator", lambda chain, *first: make_locator(chain, *first)[:-1])
     assert play(parted, "catching-up").checkers == ("catching-up",)
 
 

@@ -388,7 +388,7 @@ def test_idle_run_of_an_eager_protocol_ends_after_a_few_blocks(tmp_path, monkeyp
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("nodes", "settle", "stall"), [(16, 120, ""), (13, 20, "halt")])
+@pytest.mark.parametrize(("nodes", "settle", "stall"), [(16, 120, ""), (16, 20, "halt")])
 def test_tolerated_crashes_of_leaders_in_a_row_pass_or_name_the_time_to_raise(nodes, settle, stall):
     protocol, crashes = {"name": "pbft", "idle_interval_ms": 1_000}, crash(*range((nodes - 1) // 3), at="2s")
     report = steady(protocol, crashes, nodes=nodes, stop={"settle": settle, "seconds": 3})

@@ -24,6 +24,7 @@ from raclette.node import node as node_module
 from raclette.node.consensus.consensus_intake import ConsensusIntake
 from raclette.node.node import Node
 from raclette.node.peers import scores
+from raclette.node.sync import header_download
 from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
 from raclette.node.sync_handler import SyncHandler
 from raclette.node.wire import ConsensusMessage, Status
@@ -220,6 +221,10 @@ MUTANTS: tuple[Mutant, ...] = (
         "sync fetches a branch of 4,096 headers regardless of its work",
         source="Bitcoin Core before 24.0.1: long chains of low-difficulty headers (disclosed in September 2024)",
         invariants=WORK,
-        swaps=(Swap(HeaderCheck, "_release", _release_ignoring_work),),
+        swaps=(
+            Swap(HeaderCheck, "_release", _release_ignoring_work),
+            # A fetch weighs no branch, and leaves the deep ones to the main download for that reason.
+            Swap(header_download, "is_deep_fork", lambda engine, fork, head: False),
+        ),
     ),
 )

@@ -105,6 +105,7 @@ class BackOff:
             self._peers.pop(turn.peer, None)
         elif (
             turn.event == "failed"
+            and turn.failed_fetch is None  # a fetch's copy says nothing about the queue's
             and (entry := turn.queue_before.get(turn.block_hash))
             and kind_of(entry.header) != INVALID  # the test's own label: the block was not scripted to be invalid
         ):

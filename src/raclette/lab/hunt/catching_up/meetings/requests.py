@@ -55,8 +55,9 @@ def _check_bodies(node: SyncingNode, turn: Turn, peer: bytes, ask: GetBodies) ->
     """Check the size and the receiver of a request for bodies."""
     limits, queue = node.sync.limits, node.sync._queue
     wanted = [queue._wanted[block_hash] for block_hash in ask.hashes]
-    # The same call may go on to give up another request to this peer, which only then makes it the last choice.
-    is_overtaken_since = any(each.peer == peer and each.overtaken for each in turn.requests_before.values())
+    # The same call may go on to give up a request to this peer, or a second one, which changes the choice.
+    overtaken = [each.peer for each in turn.requests_before.values() if each.overtaken]
+    is_overtaken_since = peer in overtaken or len(overtaken) > 1
     exceeds_batch = sum(entry.header.gas_used for entry in wanted) > node.sync._peers[peer].gas_batch
     if not 0 < len(wanted) <= (1 if exceeds_batch else limits.bodies_per_request):
         yield f"{len(wanted)} bodies are requested at once"

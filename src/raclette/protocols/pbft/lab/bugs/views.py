@@ -165,7 +165,7 @@ def _uncapped_timeout_ms(self: Timers) -> int:
     return self.core.parameters.view_timeout_ms << min(self.patience.doublings, 32)
 
 
-def _double_without_cap(self: Timers) -> None:
+def _double_without_cap(self: Timers, *, has_tenure: bool) -> None:
     self.patience.doublings += 1
 
 
