@@ -303,8 +303,8 @@ class Sync:
         except PeerFault as fault:
             self._punish(now, peer, fault.reason)
             return self._finish_event(now)
-        quickly = self._peers[peer].note_answer(now - request.asked, self.limits)
         self._peers[peer].note_headers_time(useful_headers, now - request.asked)
+        quickly = self._peers[peer].note_answer(now - request.asked, self.limits)
         if quickly and download.target and download.held:
             self._note_delays(now, (other for other in self._requests if not other.hashes and other.peer != peer))
         # `accept` has left two lists in the download: `proven` has stored blocks with their newly received

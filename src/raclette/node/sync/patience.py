@@ -16,12 +16,15 @@ from raclette.primitives.units import MINUTE
 DELAY_SHOWN = 1 * MINUTE
 # Fetches beside the main download repeat its headers, and may take this fraction of the line for that.
 _HEADERS_SHARE_DIVISOR = 16
+# A main download fills the line well enough if it takes at most this many times what its headers alone would.
+_SLOWDOWN_MAX = 4
 
 
 class _Goal(NamedTuple):
-    """A height that the head is expected to reach, from the time `since` on."""
+    """A height that the head is expected to reach. It was at `start_height` at the time `since`."""
 
     height: int
+    start_height: int
     since: int
 
 
@@ -94,7 +97,7 @@ class Patience:
         """
         head = self._chain.head.number
         if self._goal is None or head >= self._goal.height:
-            self._goal = _Goal(head + max(missing, 1), now)
+            self._goal = _Goal(head + max(missing, 1), head, now)
 
     def expect_nothing(self) -> None:
         """Stop the clock, since nothing shows that a block is missing."""
@@ -105,8 +108,12 @@ class Patience:
         return 0 if self._goal is None else now - self._goal.since
 
     def is_stalled(self, now: int) -> bool:
-        """Return whether the expected blocks have not all come within one `pace`."""
-        return self.waited(now) >= self._limits.deadline and self.waited(now) >= self.pace()
+        """Return whether the expected blocks have not all come within one `pace`, although the line has room."""
+        waited = self.waited(now)
+        if self._goal is None or waited < self._limits.deadline or waited < self.pace():
+            return False
+        imported = self._chain.head.number - self._goal.start_height
+        return waited > _SLOWDOWN_MAX * imported * self._headers_time() // self._limits.fetch_gap
 
     def note_delay(self, now: int, peer: bytes, since: int) -> None:
         """Note that another peer has sent at once what this node has been expecting from `peer` from `since` on."""

@@ -8,7 +8,7 @@ from collections.abc import Container, Mapping
 
 from raclette.node.sync.download_scheduler import DownloadScheduler
 from raclette.node.sync.limits import SyncLimits
-from raclette.node.sync.peers import ROUND_TRIP_MAX, SyncPeer
+from raclette.node.sync.peers import HEADERS_FIRST, ROUND_TRIP_MAX, SyncPeer
 from raclette.node.sync.queue import BlockQueue, State, Wanted
 from raclette.node.sync.requests import Request
 
@@ -63,8 +63,8 @@ class PeerChoice:
             peers = map(self._peers.__getitem__, self._downloads.candidate_peers(now, request.download))
             others = [peer for peer in peers if peer.slow_until <= now and peer is not self._peers[request.peer]]
             if self._downloads.is_catching_up(now) or (request.peer in moving and age < self._limits.deadline):
-                # If our own line is full, a second answer would delay both. Quick full batches show that it is not.
-                others = [peer for peer in others if peer.sends_headers_quickly(self._limits)]
+                # If our own line is full, a second answer would delay both. A grown batch shows that it is not.
+                others = [peer for peer in others if peer.header_batch > HEADERS_FIRST]
             return any(has_waited or (is_late and not one.requests and age > 2 * one.round_trip) for one in others)
         awaited = [one for one in map(self._queue.get, request.hashes) if one is not None and one.state is State.ASKED]
         if not awaited or not (has_waited or is_late):

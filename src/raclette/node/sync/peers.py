@@ -184,6 +184,9 @@ class SyncPeer:
     def note_answer(self, elapsed_ns: int, limits: SyncLimits) -> bool:
         """Time a useful answer; return whether it was *quick* apart from the round trip, which ends a mark as slow."""
         self.round_trip = min(self.round_trip or ROUND_TRIP_MAX, max(elapsed_ns, 1))
+        # A peer's first answer counts as quick. A shorter round trip may now show that it was not.
+        if self.transfer_ns_of_headers(HEADERS_FIRST) > limits.slow:
+            self.header_batch = min(self.header_batch, HEADERS_FIRST)
         is_quick = elapsed_ns - self.round_trip <= limits.slow
         if is_quick and self.owed <= self.requests:
             self.slow_until = 0
@@ -294,13 +297,6 @@ class SyncPeer:
         """Estimate the time in which the peer sends so many headers, apart from the round trip; 0 if unknown."""
         elapsed_ns, measured = self.headers_timing
         return max(0, elapsed_ns - self.round_trip) * count // measured
-
-    def sends_headers_quickly(self, limits: SyncLimits) -> bool:
-        """Return whether its batch has grown, and a first batch would by now take no longer than `limits.slow`.
-
-        The growth alone says little: a peer's first answer counts as quick, until later ones show a shorter round trip.
-        """
-        return self.header_batch > HEADERS_FIRST and self.transfer_ns_of_headers(HEADERS_FIRST) <= limits.slow
 
     def adapt_header_batch(self, count: int, *, quickly: bool) -> None:
         """Double the header batch if a quick answer's `count` filled it; cap it after a slow answer."""
