@@ -204,7 +204,9 @@ class Patience(quorum_rules.Patience):
         core = replica.engine.core
         position = replica.boots, core.final.number
         noted_at, failed = self._failed.get(replica.place, (position, set()))
-        failed = (failed if noted_at == position else set()) | {core.committee.primary(core.view - 1)}
+        alternate = replica.world.parameters.get("alternate", False)
+        turns = quorum_rules.turns_of(quorum_rules.weights_of(replica.world), alternate=alternate)
+        failed = (failed if noted_at == position else set()) | {turns[(core.view - 1) % len(turns)]}
         self._failed[replica.place] = position, failed
         return len(failed) > 1 or not replica.engine.tenure.is_limited
 
