@@ -224,6 +224,41 @@ def test_liar_that_answers_at_once_with_one_body_does_not_get_the_whole_download
     assert seconds_until_stored(world, long_chain()[-1], ()) < 20
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("milliseconds", [400, 800])
+def test_strangers_that_take_requests_and_reconnect_do_not_hold_up_a_return(milliseconds):
+    world, names = validator_among(FOUR_EQUALS), [b"stranger %d" % number for number in range(14)]
+    strangers = {name: world.serve(name, long_chain(), withholds_bodies) for name in names}
+    world.serve(HONEST, long_chain())
+    while world.chain.head != long_chain()[-1].header and world.now < 120 * SECOND:
+        for name, server in strangers.items():
+            world.run(milliseconds=milliseconds // len(names))
+            world.vanish(name)
+            world.servers[name] = server
+            world.greet(name)
+    assert world.now < 30 * SECOND
+
+
+def test_blocks_that_strangers_name_cause_two_requests_a_second():
+    world = validator_among(FOUR_EQUALS)
+    servers = [world.serve(name, []) for name in (HONEST, *(b"stranger %d" % number for number in range(10)))]
+    for number in range(1_000):
+        world.carry(world.sync.fetch(world.now, b"stranger %d" % (number % 10), number.to_bytes(32)))
+        world.run(milliseconds=10)
+    assert 0 < sum(server.asked for server in servers) <= 21
+
+
+def test_one_fast_validator_shows_that_the_line_is_not_slow():
+    peers = {name: SyncPeer() for name in (LIAR, b"slow uplink", HONEST)}
+    patience = Patience(TinyChain(), SyncLimits(), peers, lambda: dict.fromkeys((b"us", *peers), 1), lambda: True)
+    for name in (LIAR, b"slow uplink"):
+        peers[name].note_headers_time(32, SECOND)
+    assert patience.is_line_slow()
+    peers[HONEST].note_headers_time(32, 10 * MILLISECOND)
+    assert not patience.is_line_slow()
+    assert patience.pace() == PATIENCE_S * SECOND
+
+
 def test_claimed_head_without_a_certificate_is_not_downloaded():
     """The engine would decline it, and each stall would download it again."""
     world, requests = validator_among(FOUR_EQUALS), []

@@ -41,12 +41,19 @@ class FetchStarter:
         self._took_over_at: int | None = None
         # Claims and named blocks take over alternately, since a liar can supply either without end.
         self._is_claim_next = True
+        # Before this time, no fetch starts for a non-validator's list. An honest peer refuses an invented block at
+        # once, so free ids could otherwise cause a request in each round trip.
+        self._non_validators_from = 0
 
     def want(self, peer: bytes, block_hash: bytes) -> None:
         """Note that the engine wants a block that `peer` has named."""
         if self._chain.header(block_hash) is None:
             has_own_list = peer in self._peers or peer in self._patience.seats()
             self.named.add(peer if has_own_list else NON_VALIDATORS, block_hash)
+
+    def note_success(self) -> None:
+        """Note that a fetch has brought a block, which earns the non-validators' lists their next turn at once."""
+        self._non_validators_from = 0
 
     def claims(self) -> dict[bytes, Claim]:
         """Return the claims of better heads that can start a fetch, by peer.
@@ -99,7 +106,10 @@ class FetchStarter:
         validators = self._patience.seats()
         # A peer in its back-off is asked only for what it has named itself.
         others = [peer for peer in free if self._peers[peer].backoff_end <= now]
-        for owner in self.named.owners_in_turn(validators) if free or not self._peers else ():
+        owners = self.named.owners_in_turn(validators) if free or not self._peers else []
+        if now < self._non_validators_from:
+            owners = [owner for owner in owners if owner in validators]
+        for owner in owners:
             for block in self.named.blocks_in_turn(owner) if even_if_far or not self._is_far_ahead(owner) else ():
                 if self._is_spent(block):
                     self.named.remove(owner, block.hash)
@@ -108,6 +118,8 @@ class FetchStarter:
                     if peer is not None:
                         self.named.note_asked(block, peer, validators)
                         self._fetches.start(now, peer, block.hash, owner)
+                        if owner not in validators:
+                            self._non_validators_from = now + self._limits.tick
                         return True
         return False
 

@@ -27,6 +27,13 @@ from raclette.node.sync.requests import Request, Requests
 from raclette.node.sync.serve import make_locator
 from raclette.primitives.errors import InvalidBlock
 from raclette.primitives.marks import mark
+from raclette.primitives.units import MILLISECOND
+
+# A leading fetch ends after so many rounds in a row without a block of its own. One is not enough: each gap that it
+# closes lets the queue import the bodies that have waited behind that gap.
+LOST_ROUNDS_MAX = 3
+# If a round's headers take longer than this (below about 2 Mbit/s), a race is costly, and one lost round ends the lead.
+CHEAP_ROUND = 100 * MILLISECOND
 
 type Body = tuple[bytes, ...]
 
@@ -44,9 +51,8 @@ class RunningFetch:
     justified: int = 0
     requested: tuple[bytes, ...] = ()  # the hashes in its open request for bodies
     bodies: dict[bytes, Body] = field(default_factory=dict)  # received, and not imported yet
-    has_imported: bool = False  # whether it was the first to bring a block of this round
-    # Whether it has taken over from the main download, and has brought a block in each round since. It then leaves no
-    # body to other sources.
+    lost_rounds: int = 0  # rounds that have begun since it was last the first to bring a block
+    # Whether it has taken over from the main download, and keeps bringing blocks. It then leaves no body to others.
     leads: bool = False
 
     @property
@@ -117,7 +123,8 @@ class Fetches:
     def after_headers(self, now: int, fetch: RunningFetch, useful: int) -> None:
         """Begin a round with the `useful` headers that `HeaderCheck` has accepted, or end a fruitless fetch."""
         download, state = fetch.download, self._requests.peers[fetch.peer]
-        fetch.round_began_at, fetch.justified, fetch.has_imported = now, self._count_justified(fetch), False
+        fetch.round_began_at, fetch.justified = now, self._count_justified(fetch)
+        fetch.lost_rounds += 1
         if download.lost:
             # The branch leaves ours below our final block. A peer that has named it will stay on it for a while.
             if fetch.owner in (None, fetch.peer):
@@ -194,7 +201,7 @@ class Fetches:
     def imported(self, block_hash: bytes, *, is_overdue: bool) -> None:
         """Note that a block has entered the tree, from any source. An overdue one lets its fetch lead."""
         if (fetch := self.importing.pop(block_hash, None)) is not None:
-            fetch.has_imported = True
+            fetch.lost_rounds = 0
             fetch.leads |= is_overdue
             if self._engine().needs_certificate and self._chain.certificate(block_hash):
                 fetch.download.taken = 0  # `fetch_headers_max` limits only the headers that prove nothing
@@ -229,12 +236,17 @@ class Fetches:
             elif fetch.justified:
                 self._ask_bodies(now, fetch)
             else:
-                fetch.leads &= (fetch.has_imported or bool(held)) and not self._patience.is_line_slow()
+                fetch.leads &= self._keeps_lead(fetch)
                 is_on_own_branch = download.tip is not None and not self._is_canonical(download.tip)
                 if (may_begin_round or fetch.leads or is_on_own_branch) and self._has_room(fetch):
                     self._ask_headers(now, fetch)
                 else:
                     self.end(fetch.peer)
+
+    def _keeps_lead(self, fetch: RunningFetch) -> bool:
+        round_ns = self._requests.peers[fetch.peer].transfer_ns_of_headers(self._limits.fetch_gap)
+        lost_rounds_max = LOST_ROUNDS_MAX if round_ns <= CHEAP_ROUND else 1
+        return fetch.lost_rounds < lost_rounds_max and not self._patience.is_line_slow()
 
     def _has_room(self, fetch: RunningFetch) -> bool:
         """Return whether the fetch may request more headers. Peers without a vote share the room for held ones."""
@@ -246,8 +258,11 @@ class Fetches:
 
     def _ask_headers(self, now: int, fetch: RunningFetch) -> None:
         download, tip = fetch.download, fetch.download.tip
-        is_tip_ahead = tip is not None and tip.number >= self._chain.finalized.number
-        locator = make_locator(self._chain, *([tip.hash] if tip is not None and is_tip_ahead else []))
+        # If the tip is on our branch or has lost to it, continue from our head.
+        if tip is None or tip.number < self._chain.finalized.number or self._is_canonical(tip):
+            locator = make_locator(self._chain)
+        else:
+            locator = make_locator(self._chain, tip.hash)
         count = min(self._limits.fetch_gap, self._limits.headers_per_request)
         download.ended = False
         download.request = self._requests.open(now, fetch.peer, download, hashes={}, locator=locator)

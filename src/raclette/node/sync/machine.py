@@ -82,7 +82,7 @@ class Sync:
 
         `arriving_from(hash)` returns the validator whose compact block is on its way outside sync, and `assembled` such
         a block that has come. `seats()` returns each validator's voting weight, and `votes()` whether this node is a
-        validator that signs.
+        validator.
         """
         self._arriving_from, self._assembled = arriving_from, assembled
         self.limits = limits or SyncLimits()
@@ -100,7 +100,7 @@ class Sync:
         limits, queue, requests = self.limits, self._queue, self._requests
         self._patience = patience = Patience(chain, limits, self._peers, seats, votes)
         self._downloads = DownloadScheduler(chain, engine, random, total_weight, limits, queue, requests, patience)
-        self._choice = PeerChoice(limits, self._peers, queue, self._downloads)
+        self._choice = PeerChoice(limits, self._peers, queue, self._downloads, patience)
         self._fetches = fetches = Fetches(
             chain, engine, limits, requests, patience, root=root, is_coming=self._is_coming, assembled=assembled
         )
@@ -433,6 +433,8 @@ class Sync:
         is_overdue = self._patience.waited(now) >= self.limits.deadline
         for block_hash in block_hashes:
             self._queue.remove(block_hash)
+            if block_hash in self._fetches.importing:
+                self._starter.note_success()
             self._fetches.imported(block_hash, is_overdue=is_overdue)
             self._starter.named.remove_everywhere(block_hash)
         for block_hash in block_hashes:

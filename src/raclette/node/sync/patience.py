@@ -1,7 +1,8 @@
 """The clocks that bound how long sync leaves a block to one source (RELAY-19 and RELAY-20 in spec/relay.md).
 
 A request's deadline grows while its peer's link is busy, and each answer starts a new one, so a liar can stretch both.
-The clocks here depend on nothing that f faulty validators or any number of other peers can do. Times are nanoseconds.
+The clocks here are ones that f faulty validators and any number of other peers cannot stretch alone.
+Times are nanoseconds.
 """
 
 from collections.abc import Callable, Mapping
@@ -36,7 +37,7 @@ class _Delay(NamedTuple):
 class Patience:
     """The time for which a source is trusted, and the pace that the main download must keep.
 
-    `seats()` returns each validator's voting weight, and `votes()` whether this node is a validator that signs.
+    `seats()` returns each validator's voting weight, and `votes()` whether this node is a validator.
     """
 
     def __init__(
@@ -74,12 +75,20 @@ class Patience:
         return self._headers_time() > self._limits.tick
 
     def _headers_time(self) -> int:
-        return self._honest_time(lambda peer: peer.transfer_ns_of_headers(self._limits.fetch_gap))
+        """Return the time that this node's line needs for `fetch_gap` headers; 0 if unknown.
+
+        An honest validator may be slow by its own line, so one validator that was faster lowers the estimate.
+        """
+        gap, seats = self._limits.fetch_gap, self.seats()
+        # Whole answers count here, since a full line also lengthens what looks like the round trip.
+        timings = (state.headers_timing for peer, state in self._peers.items() if peer in seats)
+        fastest = min((elapsed_ns * gap // count for elapsed_ns, count in timings if elapsed_ns), default=0)
+        return min(fastest, self._honest_time(lambda peer: peer.transfer_ns_of_headers(gap)))
 
     def _honest_time(self, time_of: Callable[[SyncPeer], int]) -> int:
         """Return the greatest time that validators with more seats than can be faulty have needed; 0 if there is none.
 
-        One of them is honest, so this node's own line is that slow, and a second copy would come no sooner.
+        One of them is honest, so liars alone cannot raise it.
         """
         seats = self.seats()
         faulty_seats = (sum(seats.values()) - 1) // 3

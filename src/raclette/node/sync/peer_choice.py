@@ -1,13 +1,14 @@
 """Choice of the peer for a queued body, and of the requests that a faster peer should take over.
 
 One missing body holds up the import of all later blocks, so sync prefers quick peers. But all answers share this node's
-own line, on which a second copy would delay both. REP-n are rules of spec/repetition.md.
+own line, on which a second copy would delay both. RELAY-n are rules of spec/relay.md, and REP-n of spec/repetition.md.
 """
 
 from collections.abc import Container, Mapping
 
 from raclette.node.sync.download_scheduler import DownloadScheduler
 from raclette.node.sync.limits import SyncLimits
+from raclette.node.sync.patience import Patience
 from raclette.node.sync.peers import HEADERS_FIRST, ROUND_TRIP_MAX, SyncPeer
 from raclette.node.sync.queue import BlockQueue, State, Wanted
 from raclette.node.sync.requests import Request
@@ -22,9 +23,10 @@ class PeerChoice:
         peers: Mapping[bytes, SyncPeer],
         queue: BlockQueue,
         downloads: DownloadScheduler,
+        patience: Patience,
     ) -> None:
         self._limits, self._peers, self._queue = limits, peers, queue
-        self._downloads = downloads
+        self._downloads, self._patience = downloads, patience
 
     def body_peer(self, now: int, wanted: Wanted) -> bytes | None:
         """Return the least busy, then fastest, peer that may have the body; a slow one only if no other is left."""
@@ -38,7 +40,15 @@ class PeerChoice:
         if wanted.refused and wanted.source in quick and not self._peers[wanted.source].awaits_slow_answer:
             quick = [wanted.source]
         free = [peer for peer in quick or candidates if not self._peers[peer].is_busy(self._limits)]
-        return min(free, key=lambda peer: (self._peers[peer].requests, self._peers[peer].answer_ns or 0), default=None)
+        validators = self._patience.seats() if self._patience.votes() else {}
+
+        def rank(peer: bytes) -> tuple[int, bool, int]:
+            # RELAY-21: a new link costs nothing, so at a voting node it must not outrank a validator that has answered.
+            state = self._peers[peer]
+            is_known = peer in validators and state.answer_ns is not None
+            return state.requests, not is_known, state.answer_ns or 0
+
+        return min(free, key=rank, default=None)
 
     def body_sources(self, now: int, wanted: Wanted) -> list[bytes]:
         """Return the available peers that may have the body."""

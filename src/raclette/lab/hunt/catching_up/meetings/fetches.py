@@ -60,6 +60,8 @@ def _check_turns(node: SyncingNode) -> Iterator[str]:
     for owner, own_list in sync._starter.named._lists.items():
         is_free = owner in sync._peers and owner not in running and sync._peers[owner].backoff_end <= node.now
         is_free = is_free and sync._peers[owner].height <= node.chain.head.number + limits.fetch_gap
+        # The lists of non-validators share one fruitless turn in each tick.
+        is_free = is_free and (owner in node.rules.validators() or node.now >= sync._starter._non_validators_from)
         unasked = (block for block in own_list.blocks.values() if owner not in block.asked)
         if is_free and any(block.hash not in sync._queue for block in unasked):
             yield f"{owner!r} is not asked for a block that it has named"
