@@ -184,6 +184,8 @@ class Server:
     asked: int = 0
     pause: int = 0
     busy_until: int = 0
+    # Added to the time of each answer, but unlike `pause` not one after the other.
+    round_trip: int = 0
     # Headers sent in all.
     headers: int = 0
 
@@ -355,7 +357,9 @@ class World:
             return
         server.headers += len(answer.items) if isinstance(answer, Headers) else 0
         server.busy_until = max(server.busy_until, self.now) + server.pause
-        delay = server.busy_until - self.now + self.random.between(5 * MILLISECOND, 80 * MILLISECOND)
+        delay = (
+            server.busy_until + server.round_trip - self.now + self.random.between(5 * MILLISECOND, 80 * MILLISECOND)
+        )
         peer = effect.peer
 
         def deliver() -> tuple[SyncEffect, ...]:

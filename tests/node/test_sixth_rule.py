@@ -1,6 +1,6 @@
 """Tests of rule 6 in spec/relay.md: whatever liars answer, a validator gets the blocks that an honest one has."""
 
-from functools import cache
+from functools import cache, partial
 from itertools import cycle
 
 import pytest
@@ -214,9 +214,6 @@ def test_far_validator_catches_up_at_nearly_the_honest_pace(trick, strangers, li
 
 @pytest.mark.slow
 def test_liar_that_answers_at_once_with_one_body_does_not_get_the_whole_download():
-    def sends_one_body(request, answer):
-        return answer._replace(items=answer.items[:1]) if isinstance(request, GetBodies) else answer
-
     world = validator_among(FOUR_EQUALS)
     world.serve(LIAR, long_chain(), sends_one_body)
     world.run(seconds=1)
@@ -224,19 +221,45 @@ def test_liar_that_answers_at_once_with_one_body_does_not_get_the_whole_download
     assert seconds_until_stored(world, long_chain()[-1], ()) < 20
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("milliseconds", [400, 800])
-def test_strangers_that_take_requests_and_reconnect_do_not_hold_up_a_return(milliseconds):
-    world, names = validator_among(FOUR_EQUALS), [b"stranger %d" % number for number in range(14)]
-    strangers = {name: world.serve(name, long_chain(), withholds_bodies) for name in names}
-    world.serve(HONEST, long_chain())
-    while world.chain.head != long_chain()[-1].header and world.now < 120 * SECOND:
-        for name, server in strangers.items():
-            world.run(milliseconds=milliseconds // len(names))
+def sends_one_body(request, answer):
+    return answer._replace(items=answer.items[:1]) if isinstance(request, GetBodies) else answer
+
+
+def answers_once_for_each_link(server, request, answer):
+    return answer if server.asked == 1 else None
+
+
+def seconds_to_return(role, trick, strangers, round_trip_ms):
+    """Catch up from two honest peers. The strangers relink every 0.8 s, or answer with bodies after 0.45 or 0.9 s."""
+    honest, names = (HONEST, b"down"), [b"stranger %d" % number for number in range(strangers)]
+    world = validator_among({b"us": 1, b"retired": 3} if role == "among successors" else FOUR_EQUALS)
+    world.votes = role != "newcomer"
+    behave = {"relinks": withholds_bodies, "one body": sends_one_body}.get(trick, lambda _, answer: answer)
+    servers = {name: world.serve(name, long_chain(), behave) for name in names}
+    for server in servers.values():
+        server.round_trip = {"one body": 450, "late": 900}.get(trick, 0) * MILLISECOND
+        if trick == "answers once":
+            server.behave = partial(answers_once_for_each_link, server)
+    for name in honest:
+        world.serve(name, long_chain()).round_trip = round_trip_ms * MILLISECOND
+    relinking = cycle(names if trick in ("relinks", "answers once") else ())
+    while world.chain.head != long_chain()[-1].header and world.now < 300 * SECOND:
+        world.run(milliseconds=800 // max(strangers, 1))
+        if (name := next(relinking, None)) is not None:
             world.vanish(name)
-            world.servers[name] = server
+            world.servers[name], servers[name].asked = servers[name], 0
             world.greet(name)
-    assert world.now < 30 * SECOND
+    return world.now / SECOND
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("round_trip_ms", [0, 600])
+@pytest.mark.parametrize("role", ["validator", "newcomer", "among successors"])
+@pytest.mark.parametrize("trick", ["relinks", "answers once", "one body", "late"])
+def test_strangers_that_hold_bodies_cost_a_return_of_3000_blocks_little(trick, role, round_trip_ms):
+    """A newcomer does not know yet that it votes, and a validator among successors knows none of its honest peers."""
+    alone = seconds_to_return(role, trick, 0, round_trip_ms)
+    assert seconds_to_return(role, trick, 14, round_trip_ms) < 1.5 * alone + 10
 
 
 def test_blocks_that_strangers_name_cause_two_requests_a_second():

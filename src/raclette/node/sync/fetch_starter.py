@@ -51,9 +51,10 @@ class FetchStarter:
             has_own_list = peer in self._peers or peer in self._patience.seats()
             self.named.add(peer if has_own_list else NON_VALIDATORS, block_hash)
 
-    def note_success(self) -> None:
-        """Note that a fetch has brought a block, which earns the non-validators' lists their next turn at once."""
-        self._non_validators_from = 0
+    def note_success(self, owner: bytes | None) -> None:
+        """Note that a fetch has brought a block. If a non-validator has named it, their lists get a turn at once."""
+        if owner is not None and owner not in self._patience.seats():
+            self._non_validators_from = 0
 
     def claims(self) -> dict[bytes, Claim]:
         """Return the claims of better heads that can start a fetch, by peer.

@@ -89,7 +89,7 @@ class SyncLimits:
     # lightest branch is dropped. With certificates it is only folded, lest invented headers displace honest ones. A
     # download that is already getting its folded branch again is chosen last, and is dropped in either case.
     waiting_max: int = 8
-    # The most bodies that are requested or received, but not imported yet: enough to keep four peers busy.
+    # The most bodies that are requested at a time: enough to keep four peers busy. See also `window_max`.
     bodies_ahead_max: int = 128
     # The most bytes of bodies that are received, but not imported yet.
     bytes_ahead_max: int = 64 * MEBIBYTE
@@ -117,6 +117,14 @@ class SyncLimits:
     bytes_like_a_block: int = 8 * KIBIBYTE
     # Times that each peer that may have a body is asked for it, before the block and its descendants leave the queue.
     rounds_max: int = 3
+
+    @property
+    def window_max(self) -> int:
+        """The most bodies that are requested or received, but not imported yet.
+
+        Any peer can hold up the import for a second before it is overtaken. The others must have work meanwhile.
+        """
+        return 8 * self.bodies_ahead_max
 
     def import_work(self, body_bytes: int) -> int:
         """Estimate the cost of importing a block, in the unit of `imports_at_once`."""

@@ -42,7 +42,7 @@ from raclette.node.sync.fetch_starter import FetchStarter
 from raclette.node.sync.fetches import Fetches
 from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
 from raclette.node.sync.limits import SyncLimits
-from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, Bodies, GetBodies, Headers
+from raclette.node.sync.messages import ANSWER_BYTES_MAX, HEADERS_PER_REQUEST_MAX, Bodies, GetBodies, Headers
 from raclette.node.sync.patience import Patience
 from raclette.node.sync.peer_choice import PeerChoice
 from raclette.node.sync.peers import Claim, SyncPeer
@@ -100,7 +100,7 @@ class Sync:
         limits, queue, requests = self.limits, self._queue, self._requests
         self._patience = patience = Patience(chain, limits, self._peers, seats, votes)
         self._downloads = DownloadScheduler(chain, engine, random, total_weight, limits, queue, requests, patience)
-        self._choice = PeerChoice(limits, self._peers, queue, self._downloads, patience)
+        self._choice = PeerChoice(limits, self._peers, queue, self._downloads)
         self._fetches = fetches = Fetches(
             chain, engine, limits, requests, patience, root=root, is_coming=self._is_coming, assembled=assembled
         )
@@ -397,10 +397,12 @@ class Sync:
             is_useful = is_useful or wanted.proven or bool(wanted.certificate) or not self._engine().needs_certificate
             self._import_ready(wanted.header.parent_hash)
         self.useful_answers += is_useful
+        is_large = sum(len(raw) for _, body in answer.items for raw in body) > ANSWER_BYTES_MAX // 2
+        sync_peer.streak = sync_peer.streak + delivered if is_large or not missing else 0
         if not request.late:
-            # Requeue the missing bodies. If some came, the rest just did not fit. If none came, the peer lacks them,
-            # and is noted as having refused them.
-            self._queue.put_back(tuple(missing), refused_by=None if delivered else peer)
+            # Requeue the missing bodies. After a large answer, they just did not fit. Otherwise the peer lacks or
+            # withholds them, and is noted as having refused them.
+            self._queue.put_back(tuple(missing), refused_by=None if sync_peer.streak else peer)
         elif delivered:  # the rest did not fit, so the overtaken peer has not refused it
             for left in filter(None, map(self._queue.get, missing)):
                 left.refused.pop(peer, None)
@@ -433,8 +435,8 @@ class Sync:
         is_overdue = self._patience.waited(now) >= self.limits.deadline
         for block_hash in block_hashes:
             self._queue.remove(block_hash)
-            if block_hash in self._fetches.importing:
-                self._starter.note_success()
+            if (fetch := self._fetches.importing.get(block_hash)) is not None:
+                self._starter.note_success(fetch.owner)
             self._fetches.imported(block_hash, is_overdue=is_overdue)
             self._starter.named.remove_everywhere(block_hash)
         for block_hash in block_hashes:

@@ -8,7 +8,6 @@ from collections.abc import Container, Mapping
 
 from raclette.node.sync.download_scheduler import DownloadScheduler
 from raclette.node.sync.limits import SyncLimits
-from raclette.node.sync.patience import Patience
 from raclette.node.sync.peers import HEADERS_FIRST, ROUND_TRIP_MAX, SyncPeer
 from raclette.node.sync.queue import BlockQueue, State, Wanted
 from raclette.node.sync.requests import Request
@@ -23,10 +22,9 @@ class PeerChoice:
         peers: Mapping[bytes, SyncPeer],
         queue: BlockQueue,
         downloads: DownloadScheduler,
-        patience: Patience,
     ) -> None:
         self._limits, self._peers, self._queue = limits, peers, queue
-        self._downloads, self._patience = downloads, patience
+        self._downloads = downloads
 
     def body_peer(self, now: int, wanted: Wanted) -> bytes | None:
         """Return the least busy, then fastest, peer that may have the body; a slow one only if no other is left."""
@@ -35,20 +33,27 @@ class PeerChoice:
         # A far peer would only hold up the import, if another sends all the bodies ahead in less than its round trip.
         best_ns = min((self._peers[peer].answer_ns or ROUND_TRIP_MAX for peer in quick), default=0)
         quick = [peer for peer in quick if self._peers[peer].round_trip <= self._limits.slow + 4 * best_ns]
+        if wanted.was_put_back:
+            quick = self._most_reliable(quick) or quick
         # REP-6: once a peer has refused the body, prefer the `source`, which sent the header. Otherwise each other peer
         # in turn could delay the block by an empty answer. But do not wait for a source that is not quick to answer.
         if wanted.refused and wanted.source in quick and not self._peers[wanted.source].awaits_slow_answer:
             quick = [wanted.source]
         free = [peer for peer in quick or candidates if not self._peers[peer].is_busy(self._limits)]
-        validators = self._patience.seats() if self._patience.votes() else {}
+        return min(free, key=self._rank, default=None)
 
-        def rank(peer: bytes) -> tuple[int, bool, int]:
-            # RELAY-21: a new link costs nothing, so at a voting node it must not outrank a validator that has answered.
-            state = self._peers[peer]
-            is_known = peer in validators and state.answer_ns is not None
-            return state.requests, not is_known, state.answer_ns or 0
+    def _most_reliable(self, peers: list[bytes]) -> list[bytes]:
+        """Return the peers with at least half the longest streak, without those that are busy with a slow answer.
 
-        return min(free, key=rank, default=None)
+        A body that has failed to come goes to these (RELAY-21). New links cost nothing, and could take it in turn.
+        """
+        streaks = {peer: self._peers[peer].streak for peer in peers if not self._peers[peer].awaits_slow_answer}
+        longest = max(streaks.values(), default=0)
+        return [peer for peer, streak in streaks.items() if streak and 2 * streak >= longest]
+
+    def _rank(self, peer: bytes) -> tuple[int, bool, int]:
+        state = self._peers[peer]
+        return state.requests, not state.streak, state.answer_ns or 0
 
     def body_sources(self, now: int, wanted: Wanted) -> list[bytes]:
         """Return the available peers that may have the body."""

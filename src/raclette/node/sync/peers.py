@@ -59,7 +59,7 @@ def _backoff_ns(failures: int, limits: SyncLimits) -> int:
 
 
 class SyncPeer:
-    """One linked peer. Sync itself writes `first`, `requests`, `slow_until`, `last_fetch_at` and `owed`."""
+    """One linked peer. Sync itself writes `first`, `requests`, `slow_until`, `last_fetch_at`, `streak` and `owed`."""
 
     __slots__ = (
         "answer_gas",
@@ -89,6 +89,7 @@ class SyncPeer:
         "requests",
         "round_trip",
         "slow_until",
+        "streak",
         "unfulfilled_downloads",
         "weight",
     )
@@ -129,6 +130,8 @@ class SyncPeer:
         # The gas of its last answer with bodies, and the time that this took; None if its speed is unknown.
         self.answer_gas = GAS_BATCH_MIN
         self.answer_ns: int | None = None
+        # The queued bodies that it has delivered on this link since its last answer that was needlessly short.
+        self.streak = 0
         # `answer_gas` and `transfer_ns` of the answer before, since a single late answer says little about the peer.
         self.previous_speed: tuple[int, int] | None = None
         # The time of its quickest useful answer, which no request can undercut however small; 0 before the first.

@@ -49,6 +49,7 @@ class Wanted:
         "size",
         "source",
         "state",
+        "was_put_back",
     )
 
     def __init__(self, header: Header, certificate: bytes, source: bytes, queued_at: int) -> None:
@@ -61,6 +62,7 @@ class Wanted:
         # The owner ends a round: it clears this set, raises `rounds`, and gives up at `SyncLimits.rounds_max`.
         self.refused: dict[bytes, None] = {}
         self.rounds = 0  # failed rounds
+        self.was_put_back = False  # whether a request for its body has failed, in any round
         self.state = State.WAITING
         self.in_window = False  # whether `BlockQueue._window_count` counts it
         # Whether this block or a descendant is known to be final, which proves all ancestors (TERM-36).
@@ -159,8 +161,12 @@ class BlockQueue:
         """Return whether a block is WAITING, and either the window has room or no request is open."""
         self._skip_done()
         # With no request open, even a full window allows one: the stored blocks may all be waiting for that body.
-        has_room = self._window_count < self._limits.bodies_ahead_max and self._bytes < self._limits.bytes_ahead_max
+        has_room = self._room() > 0 and self._bytes < self._limits.bytes_ahead_max
         return bool(self._to_request) and (has_room or self._asked_count == 0)
+
+    def _room(self) -> int:
+        """Return how many more bodies may be requested."""
+        return min(self._limits.bodies_ahead_max - self._asked_count, self._limits.window_max - self._window_count)
 
     def first_waiting(self) -> Wanted | None:
         """Return the next block whose body is to be requested."""
@@ -179,7 +185,7 @@ class BlockQueue:
         hashes: dict[bytes, int] = {}
         skipped: list[bytes] = []
         # Allow one even in a full window, as `can_request` does. `count` also bounds the search past refused blocks.
-        count = max(1, min(self._limits.bodies_per_request, self._limits.bodies_ahead_max - self._window_count))
+        count = max(1, min(self._limits.bodies_per_request, self._room()))
         while self._to_request and len(hashes) < count and len(skipped) < count:
             block_hash = self._to_request.popleft()
             wanted = self._wanted.get(block_hash)
@@ -208,7 +214,7 @@ class BlockQueue:
             wanted = self._wanted.get(block_hash)
             if wanted is not None and wanted.state is State.ASKED:
                 wanted.state = State.WAITING
-                wanted.in_window = False
+                wanted.in_window, wanted.was_put_back = False, True
                 if refused_by is not None:
                     wanted.refused[refused_by] = None
                 requeued.append(block_hash)

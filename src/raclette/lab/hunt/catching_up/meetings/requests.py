@@ -58,21 +58,21 @@ def _check_bodies(node: SyncingNode, turn: Turn, peer: bytes, ask: GetBodies) ->
     # The same call may go on to give up a request to this peer, or a second one, which changes the choice.
     overtaken = [each.peer for each in turn.requests_before.values() if each.overtaken]
     is_overtaken_since = peer in overtaken or len(overtaken) > 1
+    later = [sent for sent in turn.sent_requests if sent.request.request >= ask.request]
     exceeds_batch = sum(entry.header.gas_used for entry in wanted) > node.sync._peers[peer].gas_batch
     if not 0 < len(wanted) <= (1 if exceeds_batch else limits.bodies_per_request):
         yield f"{len(wanted)} bodies are requested at once"
-    elif peer not in node.peers_to_ask(wanted[0]) and not is_overtaken_since:
+    elif peer not in node.peers_to_ask(wanted[0], later) and not is_overtaken_since:
         yield f"{peer!r} is asked for body {wanted[0].header.number}, but lacks it, rests, is slow or is not next"
     if any(peer in entry.refused or entry.body for entry in wanted):
         yield f"{peer!r} is asked for a body that it has refused, or that is here"
     # Neither this request counts, nor those that the same call has sent after it.
-    if node.is_busy(
-        peer, sent=[other for to, other in turn.sent_requests if to == peer and other.request >= ask.request]
-    ):
+    if node.is_busy(peer, sent=[other for to, other in later if to == peer]):
         yield f"{peer!r} has too many open requests"
     # `_window_count` counts the bodies that are requested or await import, and `_asked_count` only the requested ones.
     # Over the limit of blocks, sync may still wait for one body; over that of bytes, for this request alone.
-    exceeds_blocks = queue._window_count > limits.bodies_ahead_max and queue._asked_count > 1
+    is_over = queue._asked_count > limits.bodies_ahead_max or queue._window_count > 8 * limits.bodies_ahead_max
+    exceeds_blocks = is_over and queue._asked_count > 1
     exceeds_bytes = queue._bytes >= limits.bytes_ahead_max and queue._asked_count > len(wanted)
     if exceeds_blocks or exceeds_bytes:
         yield f"bodies are requested with {queue._window_count} blocks and {queue._bytes} bytes ahead"

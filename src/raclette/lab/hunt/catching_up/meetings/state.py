@@ -163,7 +163,8 @@ def _check_timers(node: SyncingNode, turn: Turn) -> Iterator[str]:
     # If the next body could be requested: when the back-off of each peer that may have it ends.
     waiting = (queue._wanted[block_hash] for block_hash in queue._to_request if block_hash in queue._wanted)
     next_block = next((wanted for wanted in waiting if wanted.state is State.WAITING), None)
-    has_body_room = queue._window_count < limits.bodies_ahead_max and queue._bytes < limits.bytes_ahead_max
+    has_block_room = queue._asked_count < limits.bodies_ahead_max and queue._window_count < 8 * limits.bodies_ahead_max
+    has_body_room = has_block_room and queue._bytes < limits.bytes_ahead_max
     if next_block is not None and (has_body_room or not queue._asked_count):  # one request may exceed the room
         holders = node.body_holders(next_block)  # peer -> end of its back-off
         wake_times += [at for at in holders.values() if at > node.now]

@@ -103,11 +103,21 @@ class SyncingNode:
         ready = [peer for peer, at in peers.items() if at <= self.now]
         return [peer for peer in ready if not self.is_slow(peer)] or ready
 
-    def peers_to_ask(self, wanted: Wanted) -> list[bytes]:
-        """Return the peers to ask for the body: after a refusal only its source, if that is ready and quick."""
+    def peers_to_ask(self, wanted: Wanted, later: Sequence[Ask] = ()) -> list[bytes]:
+        """Return the peers to ask for the body: after a refusal only its source, if that is ready and quick.
+
+        `later` has the requests that the turn has sent since the choice.
+        """
+        sent = Counter(ask.peer for ask in later if isinstance(ask.request, GetBodies))
         ready = [peer for peer, at in self.body_holders(wanted).items() if at <= self.now]
         quick = [peer for peer in ready if not self.is_shunned(peer)]
         quick = [peer for peer in quick if not any(self._is_far(peer, beside=other) for other in quick)]
+        # RELAY-21: a body that has failed to come goes to the peers that have delivered most.
+        streaks = {
+            peer: self.sync._peers[peer].streak for peer in quick if not self._owes_slow_answer(peer, sent[peer])
+        }
+        if wanted.was_put_back and any(streaks.values()):
+            quick = [peer for peer, streak in streaks.items() if streak >= max(streaks.values()) / 2]
         is_source_next = wanted.refused and wanted.source in quick
         return [wanted.source] if is_source_next and not self._owes_slow_answer(wanted.source) else quick or ready
 
