@@ -262,6 +262,26 @@ def test_strangers_that_hold_bodies_cost_a_return_of_3000_blocks_little(trick, r
     assert seconds_to_return(role, trick, 14, round_trip_ms) < 1.5 * alone + 10
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("strangers", [0, 2])
+def test_honest_answers_that_end_before_a_large_body_are_no_refusal(strangers):
+    """Every answer stops after one body of 80 kB, as if the next did not fit."""
+    blocks, names = extend(GENESIS, 80, transactions=2_500), [b"stranger %d" % number for number in range(strangers)]
+    world = validator_among(FOUR_EQUALS)
+    world.votes = False  # so no fetch helps in time
+    servers = {name: world.serve(name, blocks, withholds_bodies) for name in names}
+    world.serve(HONEST, blocks, sends_one_body)
+    relinking = cycle(names)
+    while world.chain.head != blocks[-1].header and world.now < 60 * SECOND:
+        world.run(milliseconds=400)
+        if (name := next(relinking, None)) is not None:
+            world.vanish(name)
+            world.servers[name] = servers[name]
+            world.greet(name)
+    assert world.now < 10 * SECOND
+    assert (HONEST, "headers-without-bodies") not in world.penalties
+
+
 def test_blocks_that_strangers_name_cause_two_requests_a_second():
     world = validator_among(FOUR_EQUALS)
     servers = [world.serve(name, []) for name in (HONEST, *(b"stranger %d" % number for number in range(10)))]
@@ -280,6 +300,16 @@ def test_one_fast_validator_shows_that_the_line_is_not_slow():
     peers[HONEST].note_headers_time(32, 10 * MILLISECOND)
     assert not patience.is_line_slow()
     assert patience.pace() == PATIENCE_S * SECOND
+
+
+@pytest.mark.slow
+def test_strangers_that_drip_bodies_do_not_keep_an_untried_peer_from_being_asked():
+    world = validator_among({b"us": 1, b"retired": 3})
+    for number in range(14):
+        world.serve(b"stranger %d" % number, long_chain(), sends_one_body).round_trip = 450 * MILLISECOND
+    world.run(seconds=2)
+    world.serve(HONEST, long_chain())
+    assert seconds_until_stored(world, long_chain()[-1], ()) < 30
 
 
 def test_claimed_head_without_a_certificate_is_not_downloaded():

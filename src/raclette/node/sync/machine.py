@@ -42,7 +42,7 @@ from raclette.node.sync.fetch_starter import FetchStarter
 from raclette.node.sync.fetches import Fetches
 from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
 from raclette.node.sync.limits import SyncLimits
-from raclette.node.sync.messages import ANSWER_BYTES_MAX, HEADERS_PER_REQUEST_MAX, Bodies, GetBodies, Headers
+from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, Bodies, GetBodies, Headers
 from raclette.node.sync.patience import Patience
 from raclette.node.sync.peer_choice import PeerChoice
 from raclette.node.sync.peers import Claim, SyncPeer
@@ -397,12 +397,11 @@ class Sync:
             is_useful = is_useful or wanted.proven or bool(wanted.certificate) or not self._engine().needs_certificate
             self._import_ready(wanted.header.parent_hash)
         self.useful_answers += is_useful
-        is_large = sum(len(raw) for _, body in answer.items for raw in body) > ANSWER_BYTES_MAX // 2
-        sync_peer.streak = sync_peer.streak + delivered if is_large or not missing else 0
+        sync_peer.note_delivery((body for _, body in answer.items[:delivered]), is_complete=not missing)
         if not request.late:
-            # Requeue the missing bodies. After a large answer, they just did not fit. Otherwise the peer lacks or
-            # withholds them, and is noted as having refused them.
-            self._queue.put_back(tuple(missing), refused_by=None if sync_peer.streak else peer)
+            # Requeue the missing bodies. If some came, the rest just did not fit. If none came, the peer lacks them,
+            # and is noted as having refused them.
+            self._queue.put_back(tuple(missing), refused_by=None if delivered else peer)
         elif delivered:  # the rest did not fit, so the overtaken peer has not refused it
             for left in filter(None, map(self._queue.get, missing)):
                 left.refused.pop(peer, None)

@@ -43,17 +43,17 @@ class PeerChoice:
         return min(free, key=self._rank, default=None)
 
     def _most_reliable(self, peers: list[bytes]) -> list[bytes]:
-        """Return the peers with at least half the longest streak, without those that are busy with a slow answer.
+        """Return the peers with at least half the highest credit, without those that are busy with a slow answer.
 
         A body that has failed to come goes to these (RELAY-21). New links cost nothing, and could take it in turn.
         """
-        streaks = {peer: self._peers[peer].streak for peer in peers if not self._peers[peer].awaits_slow_answer}
-        longest = max(streaks.values(), default=0)
-        return [peer for peer, streak in streaks.items() if streak and 2 * streak >= longest]
+        credits = {peer: self._peers[peer].credit for peer in peers if not self._peers[peer].awaits_slow_answer}
+        highest = max(credits.values(), default=0)
+        return [peer for peer, credit in credits.items() if credit and 2 * credit >= highest]
 
     def _rank(self, peer: bytes) -> tuple[int, bool, int]:
         state = self._peers[peer]
-        return state.requests, not state.streak, state.answer_ns or 0
+        return state.requests, not state.credit, state.answer_ns or 0
 
     def body_sources(self, now: int, wanted: Wanted) -> list[bytes]:
         """Return the available peers that may have the body."""

@@ -19,12 +19,13 @@ our head. A peer can lose standing in five ways, several at once:
 Times are in nanoseconds on the clock of `now`; a time of 0 means no wait.
 """
 
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from raclette.chain.header import Header
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX
-from raclette.primitives.units import SECOND
+from raclette.primitives.units import KIBIBYTE, SECOND
 
 # A header does not tell its body's size, so gas stands for it. This much is some tens of kilobytes at most.
 GAS_BATCH_MIN = 500_000
@@ -35,6 +36,9 @@ ROUND_TRIP_MAX = 4 * SECOND
 # The initial and the smallest batch of headers. Verifying one header's certificate takes about half a millisecond.
 HEADERS_FIRST = 128
 HEADERS_MIN = 16
+# After an incomplete answer, less credit than this counts as none. Otherwise peers that drip small bodies would
+# outrank an honest peer that has not been asked yet, for ever.
+DRIPPING_CREDIT_MIN = 64 * KIBIBYTE
 # After more than this many failures in a row, a peer counts as *silent*, and a timeout resets its `patience`.
 FAILURES_BEFORE_SILENT = 2
 
@@ -59,13 +63,14 @@ def _backoff_ns(failures: int, limits: SyncLimits) -> int:
 
 
 class SyncPeer:
-    """One linked peer. Sync itself writes `first`, `requests`, `slow_until`, `last_fetch_at`, `streak` and `owed`."""
+    """One linked peer. Sync itself writes `first`, `requests`, `slow_until`, `last_fetch_at` and `owed`."""
 
     __slots__ = (
         "answer_gas",
         "answer_ns",
         "backoff_end",
         "body_requests",
+        "credit",
         "delivering_towards",
         "doubted",
         "doubted_until",
@@ -89,7 +94,6 @@ class SyncPeer:
         "requests",
         "round_trip",
         "slow_until",
-        "streak",
         "unfulfilled_downloads",
         "weight",
     )
@@ -130,8 +134,7 @@ class SyncPeer:
         # The gas of its last answer with bodies, and the time that this took; None if its speed is unknown.
         self.answer_gas = GAS_BATCH_MIN
         self.answer_ns: int | None = None
-        # The queued bodies that it has delivered on this link since its last answer that was needlessly short.
-        self.streak = 0
+        self.credit = 0  # in bytes, for the bodies that it has delivered on this link; see `note_delivery`
         # `answer_gas` and `transfer_ns` of the answer before, since a single late answer says little about the peer.
         self.previous_speed: tuple[int, int] | None = None
         # The time of its quickest useful answer, which no request can undercut however small; 0 before the first.
@@ -313,6 +316,16 @@ class SyncPeer:
         self.previous_speed = None if self.answer_ns is None else (self.answer_gas, self.transfer_ns)
         self.answer_gas, self.answer_ns = max(gas, GAS_BATCH_MIN), max(elapsed_ns, 1)
         self.delivered()
+
+    def note_delivery(self, bodies: Iterable[Sequence[bytes]], *, is_complete: bool) -> None:
+        """Credit the peer with the bytes of these bodies. An incomplete answer first halves its credit.
+
+        Such an answer is no fault, since the next body may not have fitted. But a liar can drip bodies that way.
+        """
+        size = sum(len(raw) for body in bodies for raw in body)
+        self.credit = (self.credit if is_complete else self.credit // 2) + size
+        if not is_complete and self.credit < DRIPPING_CREDIT_MIN:
+            self.credit = 0
 
     def time_for(self, gas: int) -> int:
         """Estimate the time in which the peer would send these bodies, by the better of its last two answers."""

@@ -113,11 +113,11 @@ class SyncingNode:
         quick = [peer for peer in ready if not self.is_shunned(peer)]
         quick = [peer for peer in quick if not any(self._is_far(peer, beside=other) for other in quick)]
         # RELAY-21: a body that has failed to come goes to the peers that have delivered most.
-        streaks = {
-            peer: self.sync._peers[peer].streak for peer in quick if not self._owes_slow_answer(peer, sent[peer])
+        credits = {
+            peer: self.sync._peers[peer].credit for peer in quick if not self._owes_slow_answer(peer, sent[peer])
         }
-        if wanted.was_put_back and any(streaks.values()):
-            quick = [peer for peer, streak in streaks.items() if streak >= max(streaks.values()) / 2]
+        if wanted.was_put_back and any(credits.values()):
+            quick = [peer for peer, credit in credits.items() if credit >= max(credits.values()) / 2]
         is_source_next = wanted.refused and wanted.source in quick
         return [wanted.source] if is_source_next and not self._owes_slow_answer(wanted.source) else quick or ready
 
