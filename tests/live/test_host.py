@@ -413,11 +413,14 @@ def test_stopping_host_sends_its_queued_frames() -> None:
         store = MemoryStore()
         alice, bob = StubHost(1, store=store), StubHost(2)
         await linked(alice, bob)
+        # Count on arrival: the receiver drops the frames that still wait for their turn when the link ends.
+        arrived = []
+        bob.host.scheduler.receive = lambda peer, lane, frame: arrived.append(frame)
         for number in range(500):
             alice.host.effects.add((Flush(), Transmit((bob.id,), Lane.CONSENSUS, b"vote:%d" % number, "test")))
         await alice.host.stop()
         await until(lambda: bool(bob.node.of(Disconnected)), "alice is gone")
-        assert len(bodies(bob)) == 500
+        assert len(arrived) == 500
         await bob.host.stop()
 
     uvloop.run(story())
