@@ -312,6 +312,32 @@ def test_strangers_that_drip_bodies_do_not_keep_an_untried_peer_from_being_asked
     assert seconds_until_stored(world, long_chain()[-1], ()) < 30
 
 
+def test_unchecked_body_in_a_late_answer_earns_no_credit():
+    def sends_junk(request, answer):
+        return Bodies(request.request, tuple((one, (bytes(10_000),)) for one in request.hashes))
+
+    world = validator_among(FOUR_EQUALS)
+    world.serve(HONEST, TRUE_FROM_GENESIS)
+    world.serve(LIAR, TRUE_FROM_GENESIS, sends_junk).round_trip = 3 * SECOND
+    world.run(seconds=10)
+    assert 0 < world.sync._peers[LIAR].credit < world.sync._peers[HONEST].credit
+
+
+@pytest.mark.slow
+def test_strangers_that_drip_headers_get_only_every_other_turn_of_a_newcomer():
+    world = validator_among(FOUR_EQUALS)
+    world.votes = False
+    for number in range(60):
+        stranger = world.serve(b"stranger %d" % number, long_chain(), sends_one_header)
+        stranger.round_trip = 450 * MILLISECOND
+    world.serve(HONEST, long_chain())
+    assert seconds_until_stored(world, long_chain()[-1], ()) < 25
+
+
+def sends_one_header(request, answer):
+    return answer._replace(items=answer.items[:1]) if isinstance(request, GetHeaders) else answer
+
+
 def test_claimed_head_without_a_certificate_is_not_downloaded():
     """The engine would decline it, and each stall would download it again."""
     world, requests = validator_among(FOUR_EQUALS), []

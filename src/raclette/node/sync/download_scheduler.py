@@ -314,11 +314,11 @@ class DownloadScheduler:
             self._ask_headers(now, self.main)
 
     def _next_peer(self, candidates: list[bytes]) -> bytes:
-        """Choose the peer of the next turn. A voting node gives at least every other turn to a validator (RELAY-21).
+        """Choose the peer of the next turn. At least every other turn goes to a validator (RELAY-21).
 
         Other ids are free, and could take nearly all turns. They still get some, since the validators may have changed.
         """
-        validators = self._patience.seats() if self._patience.votes() else {}
+        validators = self._patience.seats()
         preferred = [peer for peer in candidates if peer in validators] if self._is_validator_next else []
         peer = self._random.choice(preferred or candidates)
         self._is_validator_next = peer not in validators

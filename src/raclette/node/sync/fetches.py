@@ -171,8 +171,8 @@ class Fetches:
                     raise InvalidBlock("wrong-body")
                 fetch.bodies[block_hash] = body
             delivered.append(block_hash)
-        bodies = (body for _, body in answer.items[: len(delivered)])
-        state.note_delivery(bodies, is_complete=len(delivered) == len(request.hashes))
+        checked = (fetch.bodies[block_hash] for block_hash in delivered if block_hash in roots)
+        state.note_delivery(checked, len(delivered), is_complete=len(delivered) == len(request.hashes))
         if delivered:
             state.note_bodies(sum(request.hashes[block_hash] for block_hash in delivered), now - request.asked)
         else:

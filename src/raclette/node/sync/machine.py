@@ -377,6 +377,7 @@ class Sync:
         sync_peer = self._peers[peer]
         # `delivered` includes bodies that we no longer need; `is_useful` feeds `useful_answers`.
         delivered, is_useful = 0, False
+        checked: list[tuple[bytes, ...]] = []
         for block_hash, body in answer.items:
             wanted = self._queue.get(block_hash)
             if block_hash not in missing:
@@ -393,11 +394,12 @@ class Sync:
                 self._punish(now, peer, "wrong-body")
                 break
             self._queue.fill(block_hash, body)
+            checked.append(body)
             delivered += 1
             is_useful = is_useful or wanted.proven or bool(wanted.certificate) or not self._engine().needs_certificate
             self._import_ready(wanted.header.parent_hash)
         self.useful_answers += is_useful
-        sync_peer.note_delivery((body for _, body in answer.items[:delivered]), is_complete=not missing)
+        sync_peer.note_delivery(checked, delivered, is_complete=not missing)
         if not request.late:
             # Requeue the missing bodies. If some came, the rest just did not fit. If none came, the peer lacks them,
             # and is noted as having refused them.

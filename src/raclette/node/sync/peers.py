@@ -317,12 +317,14 @@ class SyncPeer:
         self.answer_gas, self.answer_ns = max(gas, GAS_BATCH_MIN), max(elapsed_ns, 1)
         self.delivered()
 
-    def note_delivery(self, bodies: Iterable[Sequence[bytes]], *, is_complete: bool) -> None:
-        """Credit the peer with the bytes of these bodies. An incomplete answer first halves its credit.
+    def note_delivery(self, checked: Iterable[Sequence[bytes]], count: int, *, is_complete: bool) -> None:
+        """Credit the peer for an answer with `count` bodies, of which those in `checked` match their headers.
 
-        Such an answer is no fault, since the next body may not have fitted. But a liar can drip bodies that way.
+        The others came by another way first, and may be junk. They count one byte each, so that an honest peer which
+        has lost a race still outranks a new link. An incomplete answer first halves the credit. It is no fault, since
+        the next body may not have fitted, but a liar can drip bodies that way.
         """
-        size = sum(len(raw) for body in bodies for raw in body)
+        size = count + sum(len(raw) for body in checked for raw in body)
         self.credit = (self.credit if is_complete else self.credit // 2) + size
         if not is_complete and self.credit < DRIPPING_CREDIT_MIN:
             self.credit = 0
