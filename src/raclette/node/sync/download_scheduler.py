@@ -37,7 +37,7 @@ from raclette.node.sync.header_download import HeaderDownload, border_test_of
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import GetHeaders
 from raclette.node.sync.patience import Patience
-from raclette.node.sync.peers import HEADERS_MIN, SyncPeer
+from raclette.node.sync.peers import HEADERS_FIRST, HEADERS_MIN, SyncPeer
 from raclette.node.sync.queue import BlockQueue
 from raclette.node.sync.requests import Requests
 from raclette.node.sync.serve import make_locator
@@ -71,7 +71,7 @@ class DownloadScheduler:
         self.waiting: dict[bytes, HeaderDownload] = {}
         # The peer that has just yielded its turn, which `start` avoids once; otherwise b"".
         self._last_main_peer = b""
-        self._is_validator_next = True  # see `_next_peer`
+        self._last_turn: HeaderDownload | None = None  # the download that had the last turn; see `_next_peer`
         self._follows_timeout = False  # whether the last request for headers has expired or was overtaken
         # The peer whose answer has last queued many headers, and until when that shows a catch-up.
         self._catch_up_peer, self._catch_up_until = b"", 0
@@ -309,17 +309,21 @@ class DownloadScheduler:
         if better:
             peer = self._next_peer([p for p in better if p != self._last_main_peer] or better)
             self._last_main_peer = b""
-            self.main = self.waiting.pop(peer, None) or HeaderDownload(peer)
+            self.main = self._last_turn = self.waiting.pop(peer, None) or HeaderDownload(peer)
             self.main.turn, self.main.turn_since = self.main.taken, now
             self._ask_headers(now, self.main)
 
     def _next_peer(self, candidates: list[bytes]) -> bytes:
-        """Choose the peer of the next turn. At least every other turn goes to a validator (RELAY-21).
+        """Choose the peer of the next turn: after a non-validator's, a validator if possible (RELAY-21).
 
         Other ids are free, and could take nearly all turns. They still get some, since the validators may have changed.
+        A node without a vote prefers a validator only after a meagre turn, since its other peers may be faster.
         """
-        validators = self._patience.seats()
-        preferred = [peer for peer in candidates if peer in validators] if self._is_validator_next else []
-        peer = self._random.choice(preferred or candidates)
-        self._is_validator_next = peer not in validators
-        return peer
+        validators, last = self._patience.seats(), self._last_turn
+        if last is None:
+            is_validator_next = self._patience.votes()
+        else:
+            was_meagre = last.taken - last.turn < HEADERS_FIRST
+            is_validator_next = last.peer not in validators and (was_meagre or self._patience.votes())
+        preferred = [peer for peer in candidates if peer in validators] if is_validator_next else []
+        return self._random.choice(preferred or candidates)
