@@ -408,3 +408,23 @@ def test_fetch_keeps_no_body_behind_a_gap():
     assert world.servers[LIAR].asked == 2  # once for headers, and once for bodies
     assert world.penalties == [(LIAR, "no-bodies")]
     assert world.sync.stats()["fetches"] == 0
+
+
+def seconds_among_drippers(count, seed):
+    """The node knows one validator, which drips headers as the strangers do. Its successors have the chain."""
+
+    def drips(request, answer):
+        return answer._replace(items=answer.items[:count]) if isinstance(request, GetHeaders) else answer
+
+    world = validator_among({b"us": 1, b"retired": 2, LIAR: 1}, seed=seed)
+    for name in (LIAR, *(b"stranger %d" % number for number in range(14))):
+        world.serve(name, long_chain(), drips).round_trip = 450 * MILLISECOND
+    for number in range(3):
+        world.serve(b"successor %d" % number, long_chain()).round_trip = 600 * MILLISECOND
+    return seconds_until_stored(world, long_chain()[-1], (), limit=300)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("count", [1, 32, 128])
+def test_validator_among_successors_is_not_held_up_by_peers_that_drip_headers(count):
+    assert max(seconds_among_drippers(count, seed) for seed in range(8)) < 30

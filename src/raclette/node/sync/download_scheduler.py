@@ -47,6 +47,8 @@ from raclette.primitives.units import SECOND
 
 # A catch-up is assumed for this long after its last proven headers. On a full line, one answer takes seconds.
 _CATCH_UP_TIME = 10 * SECOND
+# A turn that queues this many headers is *productive*. An honest peer achieves that even at a round trip of 600 ms.
+_PRODUCTIVE_HEADERS = 4 * HEADERS_FIRST
 _DOUBTED = attrgetter("doubted")
 
 
@@ -71,7 +73,9 @@ class DownloadScheduler:
         self.waiting: dict[bytes, HeaderDownload] = {}
         # The peer that has just yielded its turn, which `start` avoids once; otherwise b"".
         self._last_main_peer = b""
-        self._last_turn: HeaderDownload | None = None  # the download that had the last turn; see `_next_peer`
+        # The peer of the present or last turn (b"" before the first), and the headers that this turn has queued.
+        self._turn_peer, self._turn_gain = b"", 0
+        self._productive_peer = b""  # the last one with a productive turn, unless it has had a worse one since
         self._follows_timeout = False  # whether the last request for headers has expired or was overtaken
         # The peer whose answer has last queued many headers, and until when that shows a catch-up.
         self._catch_up_peer, self._catch_up_until = b"", 0
@@ -120,6 +124,8 @@ class DownloadScheduler:
 
     def note_queued(self, now: int, peer: bytes, count: int) -> None:
         """Note that an answer has queued `count` proven headers, even if it came too late to continue its download."""
+        if peer == self._turn_peer:
+            self._turn_gain += count
         if count >= HEADERS_MIN:
             self._catch_up_peer, self._catch_up_until = peer, now + _CATCH_UP_TIME
 
@@ -145,10 +151,12 @@ class DownloadScheduler:
                 self.main, self._last_main_peer = None, download.peer
             elif self._is_turn_over(now, download):
                 self._suspend_main(now, download)
-            elif quickly or not download.released:  # even a slow peer goes on if ending would lose held headers
-                self._continue(now, download)
+            elif not download.released or (quickly and useful >= min(download.count_asked, HEADERS_FIRST)):
+                self._continue(now, download)  # even a slow peer goes on if ending would lose held headers
             else:
-                self.main = None  # the peer is slow, and its headers are queued, so any peer may continue from there
+                self.main = (
+                    None  # the peer is slow or drips. Its headers are queued, so any peer may continue from there
+                )
             return
         # The download is over. If it ends on a barren answer while the peer still claims more, the claim fell short.
         self.main = None
@@ -263,7 +271,7 @@ class DownloadScheduler:
             # On a slow line a full answer takes seconds, in each of which another peer would be asked for the same
             # headers. A short one soon shows that this is a catch-up, which stops that.
             count = min(count, self._limits.fetch_gap)
-        self._follows_timeout = False
+        self._follows_timeout, download.count_asked = False, count
         self._requests.out.append(Ask(download.peer, GetHeaders(request_id, locator, count)))
 
     @property
@@ -307,9 +315,13 @@ class DownloadScheduler:
         # not the best, another download follows.
         better = self._better_peers(now)
         if better:
+            if self._turn_gain >= _PRODUCTIVE_HEADERS:
+                self._productive_peer = self._turn_peer
+            elif self._turn_peer == self._productive_peer:
+                self._productive_peer = b""
             peer = self._next_peer([p for p in better if p != self._last_main_peer] or better)
-            self._last_main_peer = b""
-            self.main = self._last_turn = self.waiting.pop(peer, None) or HeaderDownload(peer)
+            self._last_main_peer, self._turn_peer, self._turn_gain = b"", peer, 0
+            self.main = self.waiting.pop(peer, None) or HeaderDownload(peer)
             self.main.turn, self.main.turn_since = self.main.taken, now
             self._ask_headers(now, self.main)
 
@@ -318,12 +330,13 @@ class DownloadScheduler:
 
         Other ids are free, and could take nearly all turns. They still get some, since the validators may have changed.
         A node without a vote prefers a validator only after a meagre turn, since its other peers may be faster.
+        The remaining turns return to a productive peer, which would otherwise have to be drawn anew each time.
         """
-        validators, last = self._patience.seats(), self._last_turn
-        if last is None:
-            is_validator_next = self._patience.votes()
-        else:
-            was_meagre = last.taken - last.turn < HEADERS_FIRST
-            is_validator_next = last.peer not in validators and (was_meagre or self._patience.votes())
-        preferred = [peer for peer in candidates if peer in validators] if is_validator_next else []
-        return self._random.choice(preferred or candidates)
+        validators, last = self._patience.seats(), self._turn_peer
+        was_meagre = bool(last) and self._turn_gain < HEADERS_FIRST
+        is_validator_next = last not in validators and (was_meagre or self._patience.votes())
+        if is_validator_next and (preferred := [peer for peer in candidates if peer in validators]):
+            return self._random.choice(preferred)
+        if self._productive_peer != last and self._productive_peer in candidates:
+            return self._productive_peer
+        return self._random.choice(candidates)

@@ -111,6 +111,7 @@ class HeaderDownload:
     # measures from these how long the peer has had its turn.
     turn: int = 0
     turn_since: int = 0
+    count_asked: int = 0  # the headers that the main download's last request has asked for
 
     @property
     def is_long(self) -> bool:
