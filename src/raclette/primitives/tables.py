@@ -47,7 +47,7 @@ _WITH_EXPONENT = re.compile(r"\+?[\d.,]+[eE][+-]?\d+\b")
 # The default number of entries that `listing` shows.
 _NAMES_SHOWN_MAX = 12
 # The header must be among this many rows at the top.
-_HEADER_SEARCH_ROWS = 12
+HEADER_SEARCH_ROWS = 12
 # A comment begins with # at the start of a line or after a space. Exceptions are Excel's errors (#REF!), a column named
 # #, and a number inside a cell (Room #3).
 _COMMENT = (
@@ -98,7 +98,7 @@ class Table:
     """A parsed table: its header, if it has one, and its data rows.
 
     `delimiter` is a space if the lines were split into words. `notes` are lines for the summary, and `used` holds the
-    indexes of the columns that the caller has read.
+    indexes of the columns that the caller has read. The columns in `ignored` are not found by their names.
     """
 
     header: Row | None
@@ -106,13 +106,15 @@ class Table:
     delimiter: str
     notes: list[str]
     used: set[int] = field(default_factory=set)
+    ignored: set[int] = field(default_factory=set)
     # Cache for `amount`: column -> the marks that are known to be decimal separators there.
     _decimal_marks: dict[int, set[str]] = field(default_factory=dict, repr=False, compare=False)
 
     @property
     def names(self) -> list[str]:
-        """The header's cells, normalised by `column_name`."""
-        return [column_name(cell) for cell in self.header.cells] if self.header else []
+        """The header's cells, normalised by `column_name`; empty for an ignored column."""
+        cells = self.header.cells if self.header else ()
+        return ["" if column in self.ignored else column_name(cell) for column, cell in enumerate(cells)]
 
     @property
     def width(self) -> int:
@@ -199,17 +201,22 @@ class Table:
             text = text.replace(",", ".")
         return self._with_unit(text, row, column, unit)
 
-    def _require_whole_number(self, row: Row, column: int) -> None:
-        """Raise TextError if the delimiter may have cut an amount in two, as in `12,50,` or `1 250`."""
-        text, rest = self.cell(row, column), row.at(column + 1)
-        joined = text + self.delimiter + rest
+    def cut_amount(self, row: Row, column: int) -> str | None:
+        """Return the amount that a cell and the next one may be together, such as `12,50` or `1 250`, or None."""
+        rest = row.at(column + 1)
+        joined = row.at(column) + self.delimiter + rest
         if self.delimiter == " ":
             is_cut = bool(rest[:1].isdigit() and _GROUPED_THOUSANDS.fullmatch(joined.rstrip(_NO_CENTS)))
         else:
-            is_too_wide = self.header is not None and row.width > self.header.width
-            is_cut = is_too_wide and self.delimiter == "," and bool(_AMOUNT_WITH_COMMA.fullmatch(joined))
+            is_cut = self.delimiter == "," and bool(_AMOUNT_WITH_COMMA.fullmatch(joined))
         # Quotes, a tab or further spaces between the cells show that they are two.
-        if is_cut and _SPACE.sub(" ", joined) in _SPACE.sub(" ", row.written):
+        return joined if is_cut and _SPACE.sub(" ", joined) in _SPACE.sub(" ", row.written) else None
+
+    def _require_whole_number(self, row: Row, column: int) -> None:
+        """Raise TextError if the delimiter may have cut an amount in two, as in `12,50,` or `1 250`."""
+        self.cell(row, column)  # an empty cell or a row that is too long is reported first
+        is_too_wide = self.header is not None and row.width > self.header.width
+        if (is_too_wide or self.delimiter == " ") and (joined := self.cut_amount(row, column)):
             message = f"{quoted(joined)} may be one amount or two cells"
             advice = "use semicolons between cells, and give each row as many as the header"
             raise TextError(f"{message}; {advice}", row.line)
@@ -341,7 +348,7 @@ def _build_table(
     several cells, a row that merely looks like column names, or a recognised row of one cell. Appends to `notes`.
     """
     data_start = next((index for index, row in enumerate(rows) if any(map(is_item, row.cells))), len(rows))
-    top_rows = rows[: min(data_start, _HEADER_SEARCH_ROWS)]
+    top_rows = rows[: min(data_start, HEADER_SEARCH_ROWS)]
     known_headers = [row for row in top_rows if is_header([column_name(cell) for cell in row.cells])]
     header = next((row for row in known_headers if len(row.cells) > 1), None)
     first_data_row = rows[data_start] if data_start < len(rows) else None

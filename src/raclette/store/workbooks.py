@@ -27,6 +27,9 @@ _ZIP_MAGIC, _OLD_OFFICE_MAGIC = b"PK\x03\x04", b"\xd0\xcf\x11\xe0"
 _EXACT_END = 10**15
 # A row that is lower than this many points is illegible, and counts as hidden.
 _HEIGHT_MIN_PT = 3
+# So does a column that is narrower than this many characters.
+_WIDTH_MIN = 0.5
+_COLUMNS_MAX = 16_384  # the limit of the file format
 # The spellings of a true attribute in XML.
 _TRUE = ("1", "true")
 _STRICT_NAMESPACE = re.compile(rb"purl\.oclc\.org/ooxml/(spreadsheetml|officeDocument)")
@@ -37,13 +40,15 @@ class SheetRow(NamedTuple):
     """A row with values, without the empty cells at its end. `look` is HIDDEN, STRUCK or empty.
 
     The reader of voter lists uses this class for text files too, and sets `width` to the number of cells including
-    those empty ones. For a workbook, `width` is 0.
+    those empty ones. For a workbook, `width` is 0. `hidden_columns` has the indexes of the row's values that stand
+    in hidden columns.
     """
 
     line: int
     cells: tuple[str, ...]
     look: str = ""
     width: int = 0
+    hidden_columns: tuple[int, ...] = ()
 
     def at(self, column: int) -> str:
         """Return a cell; empty if the row is shorter."""
@@ -56,6 +61,13 @@ class Sheet(NamedTuple):
     name: str
     rows: list[SheetRow]
     is_hidden: bool = False
+
+
+class _Looks(NamedTuple):
+    """The look of each row of a sheet by its line, and the hidden columns as a mask whose bit 0 is column A."""
+
+    rows: dict[int, str]
+    hidden_columns: int
 
 
 def is_workbook(data: bytes) -> bool:
@@ -71,7 +83,7 @@ def read_workbook(data: bytes) -> list[Sheet]:
         with zipfile.ZipFile(io.BytesIO(data)) as archive:  # it unpacks no more than the declared sizes
             if sum(part.file_size for part in archive.infolist()) > UNPACKED_BYTES_MAX:
                 raise TextError(f"is a workbook of more than {UNPACKED_BYTES_MAX} bytes when unpacked; {_ADVICE}")
-            looks = _read_row_looks(archive)
+            looks = _read_looks(archive)
             if _STRICT_NAMESPACE.search(archive.read("xl/workbook.xml")):
                 data = _with_usual_namespaces(archive)
         with warnings.catch_warnings(action="ignore"):  # about styles and extensions
@@ -90,32 +102,36 @@ def _with_usual_namespaces(archive: zipfile.ZipFile) -> bytes:
     return data.getvalue()
 
 
-def _read_row_looks(archive: zipfile.ZipFile) -> dict[str, dict[int, str]]:
-    """Return the look of each row, by sheet name and line, from the workbook's XML.
+def _read_looks(archive: zipfile.ZipFile) -> dict[str, _Looks]:
+    """Return the looks of rows and columns, by sheet name, from the workbook's XML.
 
-    openpyxl's read-only mode, which bounds its memory, omits hidden rows' flags and the formats of inline strings.
+    openpyxl's read-only mode, which bounds its memory, omits what is hidden and the formats of inline strings.
     """
     # Relationship id -> the path of a file in the archive. Each sheet names its XML file by such an id.
     targets = {
         attrs["Id"]: attrs["Target"] for _, attrs in _elements(archive, "xl/_rels/workbook.xml.rels", "Relationship")
     }
-    looks: dict[str, dict[int, str]] = {}
+    looks: dict[str, _Looks] = {}
     for _, sheet in _elements(archive, "xl/workbook.xml", "sheet"):
-        line, look = 0, ""
-        looks[sheet["name"]] = {}
+        line, look, row_looks, hidden_columns = 0, "", dict[int, str](), 0
         # A target is absolute or relative to /xl, and names in the archive have no leading slash. With `pop`, a second
         # sheet that names the same id is an error.
         sheet_path = posixpath.join("/xl", targets.pop(sheet["id"]))[1:]
-        for tag, attrs in _elements(archive, sheet_path, "row", "strike"):
+        for tag, attrs in _elements(archive, sheet_path, "row", "strike", "col"):
             # Elements arrive at their end tags, so a `strike` comes before the `row` that contains it.
             if tag == "row":
                 # `r` is the row's number, which may be omitted, and `ht` its height in points.
                 line = int(attrs.get("r", line + 1))
                 is_hidden = attrs.get("hidden") in _TRUE or float(attrs.get("ht", _HEIGHT_MIN_PT)) < _HEIGHT_MIN_PT
-                looks[sheet["name"]][line] = HIDDEN if is_hidden else look
+                row_looks[line] = HIDDEN if is_hidden else look
                 look = ""
+            elif tag == "col":  # describes the columns from `min` to `max`, counted from 1
+                if attrs.get("hidden") in _TRUE or float(attrs.get("width", _WIDTH_MIN)) < _WIDTH_MIN:
+                    first, last = sorted(min(int(attrs[end]), _COLUMNS_MAX) for end in ("min", "max"))
+                    hidden_columns |= (1 << last) - (1 << (first - 1))
             elif attrs.get("val", "1") in _TRUE:  # a `strike` element, which applies unless `val` turns it off
                 look = STRUCK
+        looks[sheet["name"]] = _Looks(row_looks, hidden_columns)
     return looks
 
 
@@ -130,8 +146,8 @@ def _elements(archive: zipfile.ZipFile, path: str, *names: str) -> Iterator[tupl
             element.clear()
 
 
-def _sheets(data: bytes, looks: dict[str, dict[int, str]]) -> Iterator[Sheet]:
-    """Yield each sheet with its non-empty rows. `looks` is the result of `_read_row_looks`."""
+def _sheets(data: bytes, looks: dict[str, _Looks]) -> Iterator[Sheet]:
+    """Yield each sheet with its non-empty rows. `looks` is the result of `_read_looks`."""
     from openpyxl import load_workbook
 
     # openpyxl gives either the formulas or their stored results. Finding a formula without a result needs both.
@@ -141,7 +157,7 @@ def _sheets(data: bytes, looks: dict[str, dict[int, str]]) -> Iterator[Sheet]:
     )
     cell_count = 0
     for sheet, formula_sheet in zip(values.worksheets, formulas.worksheets, strict=True):
-        rows = []
+        rows, (row_looks, hidden_columns) = [], looks[sheet.title]
         for line, (row, formula_row) in enumerate(zip(_rows(sheet), _rows(formula_sheet), strict=True), 1):
             cell_count += len(row) + 1  # an empty row counts too
             if cell_count > CELLS_MAX:
@@ -151,8 +167,9 @@ def _sheets(data: bytes, looks: dict[str, dict[int, str]]) -> Iterator[Sheet]:
             while texts and not texts[-1]:
                 texts.pop()
             if texts:
-                look = looks[sheet.title].get(line) or (STRUCK if is_struck else "")
-                rows.append(SheetRow(line, tuple(texts), look))
+                look = row_looks.get(line) or (STRUCK if is_struck else "")
+                hidden = tuple(column for column, text in enumerate(texts) if text and hidden_columns >> column & 1)
+                rows.append(SheetRow(line, tuple(texts), look, hidden_columns=hidden))
         yield Sheet(sheet.title, rows, is_hidden=sheet.sheet_state != "visible")
 
 

@@ -81,6 +81,12 @@ def send(
         Path | None,
         typer.Option(metavar="FILE", help="Pay each row of a table with name and amount, and perhaps message and id."),
     ] = None,
+    ignore_column: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="COLUMN", help="With --table: leave out the column with this title or number. Repeatable."
+        ),
+    ] = None,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="With --table: do not ask after the preview.")] = False,
     sender: From = None,
     fee: Fee = None,
@@ -104,8 +110,11 @@ def send(
 
         if name is not None or message or not wait:
             raise ConfigError("--table takes receivers, amounts and messages from its rows, and waits for their blocks")
-        pay_table(table, sending, signing_key(user_wallet, sender, rpc), fee, rpc, yes=yes, json=json)
+        key = signing_key(user_wallet, sender, rpc)
+        pay_table(table, sending, key, fee, rpc, ignored_columns=ignore_column or (), yes=yes, json=json)
         return
+    if ignore_column:
+        raise ConfigError("--ignore-column says how to read a table; add --table FILE")
     who: Recipient | str  # already resolved by the prompt, or still as typed
     if name is None:
         prompts.require_terminal()

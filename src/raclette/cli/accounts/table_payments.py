@@ -25,19 +25,27 @@ from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
-from raclette.wallet.names import Recipient
-from raclette.wallet.payment_tables import Payment, payments_listed
+from raclette.wallet.names import Recipient, with_address
+from raclette.wallet.payment_tables import Payment, payments_listed, plain_rows
 from raclette.wallet.sending import refuse_high_fee, request_of
 from raclette.wallet.table_payments import Line, Part, TablePayer
 from raclette.wallet.treasury import query_each
 
 
 def pay_table(
-    path: Path, sending: Sender, key: AccountKey, fee: str | None, rpc: str, *, yes: bool, json: bool
+    path: Path,
+    sending: Sender,
+    key: AccountKey,
+    fee: str | None,
+    rpc: str,
+    *,
+    ignored_columns: Sequence[str],
+    yes: bool,
+    json: bool,
 ) -> None:
     """Pay the table. Exits with WAITS if a row waits for a block, and with REFUSED if one has failed."""
     currency, wallet, price_at = at_node(rpc, currency_of), Wallet(sending.wallet), gas_price_source(fee)
-    reading = read_table(path, partial(payments_listed, currency=currency))
+    reading = read_table(path, partial(payments_listed, currency=currency, ignored=ignored_columns), plain_rows)
     print_notes(reading.summary)
     if sending.payment_id is not None and reading.items[0].id:
         raise ConfigError(f"{path} has a column of ids, and --id would give its rows others; omit --id")
@@ -92,7 +100,8 @@ async def _resolve(
                 raise ConfigError(f"{payment.receiver} has published no public key, so the message cannot be encrypted")
         except ConfigError as error:
             raise ConfigError(f"{path}: line {payment.line}: {error}") from None
-        lines.append(Line(payment, accounts[payment.receiver]))
+        to = accounts[payment.receiver]
+        lines.append(Line(payment, to._replace(name=with_address(payment.name, to.address)) if payment.name else to))
     return lines
 
 
