@@ -7,7 +7,13 @@ import { recipientRows } from "./recipients.js";
 /**
  * A row with values, without the empty cells at its end; in a text, `width` counts those too. `look` is hidden, struck
  * or empty.
- * @typedef {{line: number, cells: string[], look: string, width: number}} Row
+ * @typedef {object} Row
+ * @property {number} line
+ * @property {string[]} cells
+ * @property {string} look
+ * @property {number} width
+ * @property {string} [written] In a text, the row with its quotes and spaces.
+ * @property {number[]} [hiddenColumns] In a workbook, the indexes of the values that stand in hidden columns.
  */
 /** @typedef {{name: string, rows: Row[], isHidden?: boolean}} Sheet */
 
@@ -95,22 +101,24 @@ function delimiterOfWords(text) {
 
 /**
  * Return the rows that are not empty, with cleaned cells.
- * @param {string} written
+ * @param {string} source
  * @param {string} delimiter
  * @returns {Row[]}
  */
-function rowsOf(written, delimiter) {
+function rowsOf(source, delimiter) {
   // Move the closing quote of `"Meier, Ann" <ann@example.org>` to the cell's end, where CSV needs it.
-  const text = written.replace(
+  const text = source.replace(
     QUOTED_WITH_TAIL,
     (_, before, quoted, address = "") => `${before}${quoted.slice(0, -1)}${address}"`,
   );
   const lines = text.split("\n");
   return [...splitRecords(text, delimiter)].flatMap(({ line, cells: writtenCells }) => {
+    const lineCount = writtenCells.join("").split("\n").length;
+    const written = lines.slice(line - 1, line - 1 + lineCount).join("\n");
     const mayHaveComment = writtenCells.length === 1 && !/^ *"/.test(lines[line - 1]);
     const cells = writtenCells.map(cell => cleaned(mayHaveComment ? cell.replace(/\s#(\D.*)?$/, "") : cell));
     while (cells.at(-1) === "") cells.pop();
-    return cells.length ? [{ line, cells, look: "", width: writtenCells.length }] : [];
+    return cells.length ? [{ line, cells, look: "", width: writtenCells.length, written }] : [];
   });
 }
 

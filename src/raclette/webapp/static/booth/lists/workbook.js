@@ -13,6 +13,8 @@ const UNPACKED_BYTES_MAX = 2 ** 25;
 const COLUMNS_MAX = 100;
 // No text is legible in a row of fewer points.
 const HEIGHT_MIN = 3;
+// Nor in a column that is narrower than this many characters.
+const WIDTH_MIN = 0.5;
 // The built-in number formats of dates and times (ECMA-376, part 1, 18.8.30).
 const DATE_FORMATS = [14, 15, 16, 17, 18, 19, 20, 21, 22, 45, 46, 47];
 // Days from a workbook's day 0 to 1970, in its two systems of dates; and the days up to the year 9999.
@@ -140,6 +142,12 @@ function stylesOf(styles) {
  */
 function rowsOf(sheet, book) {
   const rows = [];
+  const hiddenRanges = tags(sheet, "cols")
+    .flatMap(list => list.children.map(column => column.attributes))
+    .filter(({ hidden, width }) => isTrue(hidden) || Number(width) < WIDTH_MIN);
+  const isHidden = Array.from({ length: COLUMNS_MAX }, (_, index) =>
+    hiddenRanges.some(({ min, max }) => Number(min) <= index + 1 && index + 1 <= Number(max)),
+  );
   let line = 0;
   for (const row of below(sheet, "sheetData")) {
     line = Number(row.attributes.r ?? line + 1);
@@ -155,7 +163,8 @@ function rowsOf(sheet, book) {
       cells[column - 1] = text;
       if (isStruck) look ||= "struck";
     }
-    if (cells.length) rows.push({ line, cells: Array.from(cells, text => text ?? ""), look, width: 0 });
+    const hiddenColumns = cells.flatMap((_, index) => (isHidden[index] ? index : []));
+    if (cells.length) rows.push({ line, cells: Array.from(cells, text => text ?? ""), look, width: 0, hiddenColumns });
   }
   return rows;
 }
@@ -185,7 +194,10 @@ function readCell(cell, book) {
  * @param {number} epoch
  */
 function numberText(value, epoch) {
-  if (!(epoch && value >= 0 && value < DAYS_MAX)) return String(Number(value.toPrecision(15)));
+  if (!(epoch && value >= 0 && value < DAYS_MAX)) {
+    // Write 1.234 as "1.2340", so that its point cannot be mistaken for a thousands separator.
+    return String(Number(value.toPrecision(15))).replace(/^-?[1-9]\d*\.\d{3}$/, "$&0");
+  }
   const [day, time] = new Date(Math.round((value - epoch) * 86_400_000)).toISOString().split(/[T.]/);
   return value < 1 ? time : `${day} ${time}`.replace(" 00:00:00", "");
 }

@@ -14,13 +14,14 @@ import { readRows } from "./rows.js";
 
 /**
  * @import {Part, Plan} from "./plan.js"
- * @import {Row} from "./rows.js"
+ * @import {Row, Unread} from "./rows.js"
  * @typedef {ReturnType<typeof import("../../lib/components.js").sheet>} Sheet
  * @typedef {{opened: Sheet, edit: () => void, check: (repeatedRound?: number) => Promise<void>}} Screen
  *   `edit` returns to the input, and `check` searches the chain again and shows the preview.
  */
 
 const TITLE = t("Pay a table");
+const SAMPLES_MAX = 3;
 /** @param {bigint[]} amounts */
 const sum = amounts => amounts.reduce((total, amount) => total + amount, 0n);
 /** @param {bigint} wei */
@@ -44,10 +45,10 @@ export function showTable(opened, pasted) {
       opened,
       edit,
       async check(repeatedRound) {
-        const rows = await readRows(bytes);
+        const { rows, unread } = await readRows(bytes);
         if (rows[0].id && id.trim()) throw new Error(t("The rows have ids of their own. Leave the table's id empty."));
         const plan = await planTable(rows, normalId(id), repeatedRound);
-        if (plan) showPlan(screen, plan);
+        if (plan) showPlan(screen, plan, unread);
         else showProblems(screen, rows);
       },
     };
@@ -84,13 +85,14 @@ export function showTable(opened, pasted) {
  * Return the element of a row, with its state below its amount, and a note below its message.
  * @param {Row & Partial<Part>} entry
  */
-function rowElement({ line, receiver, name, address, value, message, problem, paidBy }, state = "") {
+function rowElement({ line, receiver, label, name, address, value, message, problem, paidBy }, state = "") {
   const isKnown = address !== undefined;
   return row({
     picture: h("small.number", line),
     title: h("bdi", isKnown ? (name ?? address) : receiver),
     detail: [
       name && address && h("div", shortAddress(address)),
+      label && h("div", t("In the table: {name}", { name: privately(label) })),
       message && h("div", h("bdi", message)),
       problem ? h("div.moved", problem) : paidBy && h("div", referenceOf(paidBy)),
     ],
@@ -146,8 +148,28 @@ function doubtsOf({ parts, isWhole }) {
   ].filter(doubt => doubt.texts.length);
 }
 
-/** @type {(screen: Screen, plan: Plan) => void} */
-function showPlan(screen, plan) {
+/**
+ * Return the warning of a column that is not read, and the label of its tick.
+ * @param {Unread} unread
+ */
+function doubtOfColumn({ title: column, samples, hasAddresses }) {
+  const shown = samples
+    .slice(0, SAMPLES_MAX)
+    .map(({ value, line }) => t("“{value}” (row {line})", { value: privately(value), line }));
+  const values = [...shown, ...(samples.length > SAMPLES_MAX ? ["…"] : [])].join(", ");
+  const texts = [
+    t(
+      "Column {column} is not read, but has {values}. Every row is paid in full, in this chain's money, whatever that column says.",
+      { column, values },
+    ),
+  ];
+  if (hasAddresses)
+    texts.push(t("The recipients' addresses are paid only if the column of names has the title “name”."));
+  return { texts, consent: t("Ignore column {column}", { column }) };
+}
+
+/** @type {(screen: Screen, plan: Plan, unread: Unread[]) => void} */
+function showPlan(screen, plan, unread) {
   const { parts, round } = plan;
   const missing = missingParts(parts);
   const [total, due] = [parts, missing].map(list => sum(list.map(part => part.value)));
@@ -174,7 +196,7 @@ function showPlan(screen, plan) {
     const values = { cost: money(due + fee), balance: money(balance) };
     return show(banner("bad", t("This needs {cost}, with any fee, but you have {balance}.", values)), overview);
   }
-  const doubts = doubtsOf(plan);
+  const doubts = [...unread.map(doubtOfColumn), ...doubtsOf(plan)];
   const ticks = doubts.map(({ texts, consent }, index) => [
     texts.map(text => banner("bad", text)),
     h("label.choice", h("input", { type: "checkbox", name: index }), consent),
