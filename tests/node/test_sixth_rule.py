@@ -428,3 +428,21 @@ def seconds_among_drippers(count, seed):
 @pytest.mark.parametrize("count", [1, 32, 128])
 def test_validator_among_successors_is_not_held_up_by_peers_that_drip_headers(count):
     assert max(seconds_among_drippers(count, seed) for seed in range(8)) < 30
+
+
+def test_productive_stranger_and_faulty_validator_do_not_get_all_turns():
+    world = validator_among({b"us": 1, b"retired": 2, LIAR: 1})
+    downloads, names = world.sync._downloads, [LIAR, b"stranger", b"successor"]
+    downloads._productive_peer, downloads._turn_peer = b"stranger", LIAR
+    assert {downloads._next_peer(names[1:]) for _ in range(40)} == {b"stranger", b"successor"}
+
+
+def test_honest_peer_on_a_slow_line_takes_over_headers_that_it_would_have_sent_twice():
+    world = validator_among(FOUR_EQUALS)
+    world.serve(LIAR, long_chain(), silent)
+    world.serve(HONEST, long_chain())
+    (request,) = (one for one in world.sync._requests if one.peer == LIAR and one.download is not None)
+    world.sync._downloads.note_queued(world.now, LIAR, 16)
+    world.sync._peers[HONEST].note_headers_time(request.download.count_asked, 2 * SECOND)
+    overtakes = [world.sync._choice.has_faster(request.asked + age * SECOND, request, (), ()) for age in (3, 5)]
+    assert overtakes == [False, True]

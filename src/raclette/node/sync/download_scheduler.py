@@ -107,7 +107,7 @@ class DownloadScheduler:
         """Return whether proven headers are arriving from a peer that claims over `fetch_gap` blocks above our head.
 
         The queue does not show that, since small blocks leave it at once. A fetch would only repeat the main download.
-        A liar can cause this state only with blocks that we really lacked, and only for a limited time.
+        A liar can cause this state only with blocks that we really lacked, and must keep sending more of them.
         """
         source = self._requests.peers.get(self._catch_up_peer) if now < self._catch_up_until else None
         return source is not None and source.height > self._chain.head.number + self._limits.fetch_gap
@@ -154,9 +154,8 @@ class DownloadScheduler:
             elif not download.released or (quickly and useful >= min(download.count_asked, HEADERS_FIRST)):
                 self._continue(now, download)  # even a slow peer goes on if ending would lose held headers
             else:
-                self.main = (
-                    None  # the peer is slow or drips. Its headers are queued, so any peer may continue from there
-                )
+                # The peer is slow or drips. Its headers are queued, so any peer may continue from there.
+                self.main = None
             return
         # The download is over. If it ends on a barren answer while the peer still claims more, the claim fell short.
         self.main = None
@@ -330,13 +329,14 @@ class DownloadScheduler:
 
         Other ids are free, and could take nearly all turns. They still get some, since the validators may have changed.
         A node without a vote prefers a validator only after a meagre turn, since its other peers may be faster.
-        The remaining turns return to a productive peer, which would otherwise have to be drawn anew each time.
+        Half of the remaining turns return to a productive peer, which would otherwise have to be drawn anew each time.
+        With all of them, a slow liar could keep that title for ever.
         """
         validators, last = self._patience.seats(), self._turn_peer
         was_meagre = bool(last) and self._turn_gain < HEADERS_FIRST
         is_validator_next = last not in validators and (was_meagre or self._patience.votes())
         if is_validator_next and (preferred := [peer for peer in candidates if peer in validators]):
             return self._random.choice(preferred)
-        if self._productive_peer != last and self._productive_peer in candidates:
+        if self._productive_peer != last and self._productive_peer in candidates and self._random.chance(1, 2):
             return self._productive_peer
         return self._random.choice(candidates)

@@ -78,8 +78,14 @@ class PeerChoice:
             peers = map(self._peers.__getitem__, self._downloads.candidate_peers(now, request.download))
             others = [peer for peer in peers if peer.slow_until <= now and peer is not self._peers[request.peer]]
             if self._downloads.is_catching_up(now) or (request.peer in moving and age < self._limits.deadline):
-                # If our own line is full, a second answer would delay both. A grown batch shows that it is not.
-                others = [peer for peer in others if peer.header_batch > HEADERS_FIRST]
+                # If our own line is full, a second answer would delay both. A grown batch shows that it is not, and so
+                # does a peer that would have answered twice by now.
+                count = request.download.count_asked
+                others = [
+                    peer
+                    for peer in others
+                    if peer.header_batch > HEADERS_FIRST or 0 < 2 * peer.time_for_headers(count) < age
+                ]
             return any(has_waited or (is_late and not one.requests and age > 2 * one.round_trip) for one in others)
         awaited = [one for one in map(self._queue.get, request.hashes) if one is not None and one.state is State.ASKED]
         if not awaited or not (has_waited or is_late):

@@ -134,7 +134,7 @@ class SyncPeer:
         # The gas of its last answer with bodies, and the time that this took; None if its speed is unknown.
         self.answer_gas = GAS_BATCH_MIN
         self.answer_ns: int | None = None
-        self.credit = 0  # in bytes, for the bodies that it has delivered on this link; see `note_delivery`
+        self.credit = 0  # for the bodies that it has delivered on this link; see `note_delivery`
         # `answer_gas` and `transfer_ns` of the answer before, since a single late answer says little about the peer.
         self.previous_speed: tuple[int, int] | None = None
         # The time of its quickest useful answer, which no request can undercut however small; 0 before the first.
@@ -298,6 +298,11 @@ class SyncPeer:
         """Measure the peer's speed by an answer with `count` headers, unless they are too few to tell."""
         if count >= HEADERS_MIN:
             self.headers_timing = elapsed_ns, count
+
+    def time_for_headers(self, count: int) -> int:
+        """Estimate the time of an answer with so many headers, in proportion to the last one; 0 if unknown."""
+        elapsed_ns, measured = self.headers_timing
+        return elapsed_ns * count // measured
 
     def transfer_ns_of_headers(self, count: int) -> int:
         """Estimate the time in which the peer sends so many headers, apart from the round trip; 0 if unknown."""
