@@ -3,6 +3,7 @@
 import random
 import re
 import shutil
+import time
 from contextlib import contextmanager
 from itertools import count
 from pathlib import Path
@@ -19,9 +20,12 @@ from raclette.cli.accounts import table_payments
 from raclette.cli.output import REFUSED, USAGE
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.units import ETHER
-from raclette.wallet import account_past, submission
+from raclette.store.unique_signer import UniqueSigner
+from raclette.wallet import account_transactions, signing_log, submission
 from raclette.wallet.client import RpcClient
+from raclette.wallet.payment_ids import Rounds, command_id, mark_of
 from raclette.wallet.send_records import Record
+from raclette.wallet.signing_log import SigningLog
 
 pytestmark = pytest.mark.slow
 PAYEES = [checksum_address(bytes([number]) * 20) for number in range(0x21, 0x27)]
@@ -31,7 +35,7 @@ PAYEES = [checksum_address(bytes([number]) * 20) for number in range(0x21, 0x27)
 def chain(request, shell, people, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     shutil.copytree(tmp_path / "wallet", tmp_path / "laptop")
-    genesis = Genesis("pbft", request.param, CHAIN_ID, alloc=even_alloc(2, 1_000 * ETHER))
+    genesis = Genesis("pbft", request.param, CHAIN_ID, alloc=even_alloc(2, 1_000 * ETHER), timestamp=int(time.time()))
     with contextmanager(serve)(backend=MiningBackend(genesis)) as world:
         shell.env["RACLETTE_RPC"] = world.url
         yield world
@@ -82,7 +86,7 @@ def test_equal_payment_of_unknown_origin_stops_a_new_id_once(chain, shell):
 
 @on_bank
 def test_node_without_the_past_stops_only_a_wallet_that_has_not_made_it(chain, shell, monkeypatch):
-    monkeypatch.setattr(account_past, "_METHOD", "raclette_absent")
+    monkeypatch.setattr(account_transactions, "_METHOD", "raclette_absent")
     wage = ("send", PAYEES[0], "9", "--id")
     assert [shell(*wage, month).code for month in ("may", "june")] == [0, 0]
     assert "the node cannot tell" in shell.refusal(REFUSED, *wage, "may", "--wallet", "laptop")
@@ -110,7 +114,7 @@ def test_finished_table_is_paid_again_only_on_request(chain, shell):
     assert [pay(shell, *options).code for options in (["--again"], [])] == [0, 0]
     assert balances(shell) == [2, 4, 6, 8, 10, 12]
     Path("wages.csv").write_text(Path("wages.csv").read_text().replace(",6", ",7"))
-    assert "has already sent an equal transaction" in pay(shell).err
+    assert "5 of the rows may be paid already" in pay(shell).err
     assert [pay(shell, "--id", month).code for month in ("may", "may", "june")] == [0] * 3
     assert balances(shell) == [4, 8, 12, 16, 20, 26]
 
@@ -147,17 +151,17 @@ def test_repeated_again_starts_no_round_after_one_that_ended_unseen(chain, shell
 def test_begun_table_stops_at_a_row_that_was_paid_otherwise_since(chain, shell, monkeypatch):
     write_table()
     assert shell("send", PAYEES[3], "4").code == 0  # before the table, so the user decides that once
-    with killed_at(monkeypatch, Record, "keep", 3):
+    with killed_at(monkeypatch, SigningLog, "note_signed", 3):
         assert pay(shell, "--again").code == 137
     assert shell("send", PAYEES[4], "5").code == 0
-    assert "line 6: the account has already sent an equal" in pay(shell).err
+    assert [row["line"] for row in pay(shell, "--json").json if row["state"] == "doubtful"] == [6]
     assert balances(shell) == [1, 2, 0, 4, 5, 0]
 
 
 @on_bank
 def test_begun_table_takes_its_own_equal_rows_for_no_other_payment(chain, shell, monkeypatch):
     Path("wages.csv").write_text(f"{PAYEES[0]},1\n" * 3)
-    with killed_at(monkeypatch, Record, "keep", 3):
+    with killed_at(monkeypatch, SigningLog, "note_signed", 3):
         assert pay(shell).code == 137
     assert (pay(shell).code, balances(shell)[0]) == (0, 3)
 
@@ -184,6 +188,93 @@ def test_lost_transaction_is_not_resent_after_another_wallet_has_paid_its_id(cha
     assert repeated.json["sent_before"]
 
 
+@contextmanager
+def requests_seen(monkeypatch):
+    """Yield the list of the methods that commands call singly."""
+    methods, original = [], RpcClient.call
+
+    async def call(client, method, *parameters):
+        methods.append(method)
+        return await original(client, method, *parameters)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(RpcClient, "call", call)
+        yield methods
+
+
+@on_bank
+def test_index_is_asked_only_for_transactions_of_other_wallets(chain, shell, monkeypatch):
+    monkeypatch.setattr(account_transactions, "_PAGE", 2)
+    write_table()
+    with requests_seen(monkeypatch) as methods:
+        assert [pay(shell, "--id", month).code for month in ("april", "may")] == [0, 0]
+    assert "raclette_transactionsOf" not in methods
+    assert shell("send", PAYEES[0], "7", "--id", "bonus", "--wallet", "laptop").code == 0
+    assert pay(shell, "--id", "june").code == 0
+    with requests_seen(monkeypatch) as methods:
+        assert shell("send", PAYEES[0], "7", "--id", "bonus", "--json").json["sent_before"]
+    assert methods.count("raclette_transactionsOf") == 1  # the whole history has ten pages
+
+
+@on_bank
+def test_index_that_is_far_behind_refuses_no_payment(chain, shell):
+    assert shell("send", PAYEES[0], "7", "--wallet", "laptop").code == 0
+    for _ in range(300):
+        chain.mine(final=True)
+    assert shell("send", PAYEES[0], "9", "--id", "may").code == 0
+
+
+@on_bank
+def test_each_row_is_synced_before_it_is_sent(chain, shell, monkeypatch):
+    write_table()
+    with requests_seen(monkeypatch) as events:
+        monkeypatch.setattr(signing_log, "sync_file", lambda _: events.append("sync"))
+        assert pay(shell).code == 0
+    assert [events[at - 1] for at, event in enumerate(events) if event == "eth_sendRawTransaction"] == ["sync"] * 6
+
+
+@pytest.mark.parametrize("wallet", ["wallet", "laptop"])
+def test_finished_table_without_ids_stops_after_twelve_hours(chain, shell, monkeypatch, wallet):
+    write_table()
+    assert pay(shell).code == 0
+    next_month = time.time() + 31 * 86_400
+    monkeypatch.setattr(time, "time", lambda: next_month)
+    for late in (pay(shell, wallet=wallet), pay(shell, wallet=wallet)):
+        assert (late.code, "add --again once" in " ".join(late.err.split())) == (REFUSED, True)
+    assert [pay(shell, *options, wallet=wallet).code for options in (["--again"], [])] == [0, 0]
+    assert balances(shell) == [2, 4, 6, 8, 10, 12]
+
+
+@on_bank
+def test_again_that_is_left_over_from_an_interrupted_command_pays_no_unlisted_row(chain, shell, monkeypatch):
+    write_table()
+    with killed_at(monkeypatch, SigningLog, "note_signed", 3):
+        assert pay(shell, "--id", "may", "--again").code == 137
+    assert (pay(shell, "--id", "May", "--again").code, balances(shell)) == (REFUSED, [1, 2, 0, 0, 0, 0])
+    assert "which nothing has paid" in pay(shell, "--id", "May", "--skip-doubtful", "2-4").err
+    assert pay(shell, "--id", "May", "--skip-doubtful", "2", "--again").code == 0
+    assert balances(shell) == [1, 4, 3, 4, 5, 6]
+
+
+def test_id_of_a_table_pays_from_only_one_account_of_the_wallet(chain, shell):
+    write_table()
+    assert pay(shell, "--id", "may").code == 0
+    assert (pay(shell, "--id", "may", "--from", "bob").code, balances(shell)) == (REFUSED, [1, 2, 3, 4, 5, 6])
+
+
+@on_bank
+@pytest.mark.parametrize("name", ["may", None])
+def test_table_that_release_0_27_has_begun_is_continued(chain, shell, name):
+    write_table()
+    rows = [(bytes.fromhex(payee[2:]), number * ETHER, "") for number, payee in enumerate(PAYEES, start=1)]
+    for nonce, (payee, wei, _) in enumerate(rows[:2]):
+        mark = mark_of(command_id(f"{name or Rounds(rows).old_name(1)} {payee.hex()} 1"))
+        chain.submit(
+            sign_transfer(UniqueSigner(sample_key(0), mark), chain_id=CHAIN_ID, nonce=nonce, to=payee, value=wei)
+        )
+    assert (pay(shell, *("--id", name) * bool(name)).code, balances(shell)) == (0, [1, 2, 3, 4, 5, 6])
+
+
 @on_bank
 def test_order_of_rows_does_not_decide_their_nonces(chain, shell):
     """Else two wallets that pay at once through different nodes could each win a nonce for the same row."""
@@ -198,7 +289,7 @@ def test_rows_with_ids_are_the_single_payments_of_those_ids(chain, shell):
     states = [row["state"] for row in pay(shell, "--json", wallet="laptop").json]
     assert states == ["paid", "paid before", "paid", "paid", "paid", "paid"]
     Path("wages.csv").write_text(Path("wages.csv").read_text().replace(",6,", ",7,") + f"\n{PAYEES[0]},5,bonus")
-    assert "line 7: --id may-6 has sent other contents" in pay(shell).err
+    assert "line 7: its id has sent other contents" in pay(shell, "--again").err
     assert balances(shell) == [1, 2, 3, 4, 5, 6]
 
 
@@ -219,9 +310,9 @@ def test_interrupted_table_pays_each_row_once_from_either_wallet(chain, shell, m
         tick()
         return result
 
-    def keep(*arguments, original=Record.keep):
+    def append(*arguments, original=SigningLog.append, **entry):
         tick()
-        result = original(*arguments)
+        result = original(*arguments, **entry)
         tick()
         return result
 
@@ -231,9 +322,9 @@ def test_interrupted_table_pays_each_row_once_from_either_wallet(chain, shell, m
     before = balances(shell)
     options = () if ids else ("--id", "may", "--again")
     monkeypatch.setattr(RpcClient, "call", call)
-    monkeypatch.setattr(Record, "keep", keep)
+    monkeypatch.setattr(SigningLog, "append", append)
     for _ in range(12):
-        left[0] = draw.randint(30, 160)
+        left[0] = draw.randint(20, 90)
         assert pay(shell, *options, wallet=draw.choice(["wallet", "laptop"])).code in (0, 137)
     left[0] = 0
     assert pay(shell, *options, wallet=draw.choice(["wallet", "laptop"])).code == 0

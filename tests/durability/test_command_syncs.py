@@ -29,8 +29,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.live, needs_ptrace]
 PASSPHRASE = "melted cheese"
 # What a power cut may lose: locks, the hint of `join` at used ports, and what a database can do without.
 DISPENSABLE = (".*.lock", "wallet/joined", "LOCK", "LOG", counts.FILE_NAME, synced.FILE_NAME, "rocksdict-config.json")
-# Without a line of the signing log, a command only stops and asks.
-DISPENSABLE += ("wallet/signed", "wallet/signed/*")
+# The tracer models no appending; `test_paid_once.py` tests that a row is synced there before it is sent.
+DISPENSABLE += ("waiting/signed/*",)
 
 
 def is_needed(path: Path) -> bool:

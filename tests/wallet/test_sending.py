@@ -99,7 +99,8 @@ def submit(world: World, raw: str) -> str:
 
 
 def records(people: Wallet) -> list[Path]:
-    return sorted(path for path in (people.folder / "waiting").rglob("*") if path.is_file())
+    files = (people.folder / "waiting").rglob("*")
+    return sorted(path for path in files if path.is_file() and path.parent.name != "signed")
 
 
 # By command: its ledger, the commands that prepare it with a block each, its arguments, and other arguments.

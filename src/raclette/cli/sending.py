@@ -50,6 +50,7 @@ from raclette.primitives.amounts import parse_amount
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import AccountKey
 from raclette.wallet import operations
+from raclette.wallet.account_past import AccountPast
 from raclette.wallet.chain_facts import mines_on_request
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
@@ -72,7 +73,6 @@ from raclette.wallet.sending import (
     Step,
     StepRecorder,
     close_late_attempt,
-    past_of,
     request_of,
     send_once,
 )
@@ -157,7 +157,7 @@ class Sender:
                     # A person reads that the payment was sent before, but a script would skip next month's rent.
                     may_be_new=not prompts.is_terminal(),
                     refuses_pending=asks,
-                    guards=Guards(self.fee_max, past_of(client, key, record), self.again),
+                    guards=Guards(self.fee_max, AccountPast(client, key, folder, request), self.again),
                 )
             except IdTaken as taken:
                 from raclette.wallet.used_ids import sent_before  # loads the treasury's modules

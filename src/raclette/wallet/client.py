@@ -16,6 +16,7 @@ import re
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import cache
+from itertools import batched
 from typing import TYPE_CHECKING, Any
 
 import orjson
@@ -117,6 +118,21 @@ class RpcClient:
             raise _error(answers)
         by_id = {answer["id"]: answer for answer in answers}
         return [_error(by_id[i]) if "error" in by_id[i] else _result(by_id[i], *call) for i, call in enumerate(calls)]
+
+    async def call_each(self, method: str, parameters: Sequence[Sequence[Any]], batch_size: int = 100) -> list[Any]:
+        """Call a method once for each list of parameters, in batches. A call that fails there is repeated alone.
+
+        The default size is a tenth of what a node accepts by default. Raises RpcError, Unreachable.
+        """
+        results = []
+        for part in batched(parameters, batch_size, strict=False):
+            try:
+                answers = await self.batch([(method, one) for one in part])
+            except RpcError as error:  # the node accepts no batch of this size
+                answers = [error] * len(part)
+            for one, answer in zip(part, answers, strict=True):
+                results.append(await self.call(method, *one) if isinstance(answer, RpcError) else answer)
+        return results
 
     async def _post(self, body: Any) -> Any:
         """Send a request or a batch, with retries if they are safe, and return the parsed response."""

@@ -13,11 +13,7 @@ from raclette.primitives.keys import AccountKey
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.pending_transactions import Sent
-from raclette.wallet.rpc_errors import RpcError
 from raclette.wallet.sending import Step, StepRecorder
-
-# Queries in one request: a tenth of a node's default `batch_max`.
-_BATCH = 100
 
 
 def action_step(client: RpcClient, key: AccountKey, choose: Callable[[StepRecorder], Awaitable[Action | None]]) -> Step:
@@ -61,13 +57,4 @@ async def not_enrolled(client: RpcClient, election: str, voters: Sequence[bytes]
 
 async def query_in_batches(client: RpcClient, query: str, arguments: Sequence[list[str]]) -> list[Any]:
     """Run a query once for each list of arguments. A call that fails in its batch is repeated alone."""
-    answers = []
-    for start in range(0, len(arguments), _BATCH):
-        part = arguments[start : start + _BATCH]
-        try:
-            results = await client.batch([("raclette_query", (query, one)) for one in part])
-        except RpcError as error:  # the node accepts no batch of this size
-            results = [error] * len(part)
-        for one, result in zip(part, results, strict=True):
-            answers.append(await client.call("raclette_query", query, one) if isinstance(result, RpcError) else result)
-    return answers
+    return await client.call_each("raclette_query", [(query, one) for one in arguments])

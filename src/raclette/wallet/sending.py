@@ -26,9 +26,11 @@ from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.units import ETHER
 from raclette.store.unique_signer import UniqueSigner
-from raclette.wallet.account_past import AccountPast, SentBefore, fields_of, mark_of, purpose_of
+from raclette.wallet.account_past import AccountPast, SentBefore
+from raclette.wallet.account_transactions import fields_of
 from raclette.wallet.chain_facts import genesis_of, height_of, status_of
 from raclette.wallet.client import RpcClient
+from raclette.wallet.payment_ids import command_id, mark_of
 from raclette.wallet.pending_transactions import AlreadyPending, Sent, condition_in
 from raclette.wallet.pruned_nodes import first_block, first_in, pruning_note
 from raclette.wallet.rpc_errors import RpcError, Unreachable
@@ -55,16 +57,9 @@ class Guards(NamedTuple):
     again: bool = False
 
 
-def past_of(client: RpcClient, key: AccountKey, record: Record) -> AccountPast:
-    """Return the account's transactions on the record's chain; they are read when first needed."""
-    return AccountPast(client, key, record.request.chain_id, record.log, record.has_signed)
-
-
 def fee_bid(sent: Sent, chain_id: int) -> int:
     """Return the most that a transaction can pay as its fee, in wei."""
-    try:
-        fields = fields_of(sent, chain_id)
-    except DecodeError, Refused:  # an entry or a vote in its ledger's own format, which has no fee
+    if (fields := fields_of(sent, chain_id)) is None:  # an entry or a vote, which has no fee
         return 0
     return fields.fee if isinstance(fields, Spend) else fields.gas * fields.max_fee
 
@@ -92,22 +87,17 @@ class StepRecorder:
     # What an earlier attempt has signed and a node has refused. A proxy may have given it to another node.
     refused: Sent | None = None
     guards: Guards = field(default_factory=Guards)
-    _mark: bytes | None = None  # of the --id, once the step signs with it
+    _id: str | None = None  # of the command's --id and this step, once the step signs with its mark
 
     def signer(self, key: AccountKey) -> AccountKey:
         """Return the key with which to sign a payment: with the mark of the command's --id, or else fresh entropy."""
-        self._mark = None if self.record.name is None else mark_of(self.record.name, self.step)
-        return UniqueSigner(key, self._mark)
-
-    @property
-    def is_marked(self) -> bool:
-        """Whether the step signs with the mark of an --id."""
-        return self._mark is not None
+        self._id = None if self.record.name is None else command_id(self.record.name, self.step)
+        return UniqueSigner(key, None if self._id is None else mark_of(self._id))
 
     async def vet(self, sent: Sent) -> None:
         """Raise Refused or SentBefore if the guards stop a signed transaction."""
-        if self._mark is not None and self.guards.past is not None:
-            await self.guards.past.check(sent, self._mark, str(self.record.name), again=self.guards.again)
+        if self._id is not None and self.guards.past is not None:
+            await self.guards.past.check(sent, self._id, again=self.guards.again)
         refuse_high_fee(fee_bid(sent, self.record.request.chain_id), self.guards.fee_max)
 
     def keep(self, sent: Sent) -> None:
@@ -217,14 +207,11 @@ async def send_once(
 async def _submit(client: RpcClient, submit: Step, recorder: StepRecorder) -> dict[str, Any] | None:
     """Run a step, or take over the transaction that another wallet has sent for it."""
     try:
-        sent = await submit(recorder)
-    except SentBefore as earlier:
+        return await submit(recorder)
+    except SentBefore as found:
         recorder.refused = None  # which would take the place of an equal transaction
-        recorder.keep(earlier.sent)
-        return await in_block(client, earlier.sent) or earlier.sent
-    if recorder.guards.past is not None and recorder.is_marked and isinstance(sent, Sent):
-        recorder.guards.past.note(sent)
-    return sent
+        recorder.keep(found.earlier.sent)
+        return await in_block(client, found.earlier.sent) or found.earlier.outcome
 
 
 async def close_late_attempt(client: RpcClient, record: Record) -> None:
@@ -290,14 +277,10 @@ async def _resume(
 
 async def _is_done_elsewhere(record: Record, step: int, past: AccountPast | None) -> bool:
     """Return whether another wallet has sent a recorded step of this --id, with another nonce or other coins."""
-    if record.name is None or past is None:
+    sent = record.transactions[step]
+    if record.name is None or past is None or fields_of(sent, record.request.chain_id) is None:
         return False
-    try:
-        purpose = purpose_of(fields_of(record.transactions[step], record.request.chain_id))
-    except DecodeError, Refused:  # an entry or a vote in its ledger's own format, which has no mark
-        return False
-    await past.refresh()
-    return await past.find(purpose, mark_of(record.name, step), record.name) is not None
+    return (await past.look_up(sent, command_id(record.name, step))).state == "paid"
 
 
 async def is_superseded(client: RpcClient, account: bytes, sent: Sent, *, needs_final: bool = True) -> bool:

@@ -1,50 +1,121 @@
-"""The list of the transactions that a wallet has signed for one account, in the wallet's folder `signed`.
+"""What a wallet has signed for one account, and what it knows of those transactions and their tables.
 
-It lets `account_past` tell this wallet's payments from those of others with the key. Each line is a JSON object with
-`format`, and `hash` and `nonce`, or `checked`, or `reported`. A lost or damaged line can only make a command stop and
-ask, so the file is not synced.
+The log is the file `waiting/signed/KEY`. Each line is a JSON object with `format` 2 and some of these keys:
+
+| keys | meaning |
+|---|---|
+| `hash`, `nonce`, `raw`, `id` | a signed transaction, with its `payment_ids` id. A large one lacks `raw` |
+| `is_row` | it pays rows of a table, and has no other record |
+| `abandoned` | the hash of one that a node has refused, or that has lost its nonce or coins |
+| `final` | [hash, block, succeeded] for transactions in final blocks |
+| `unconfirmed_from` | a node has contradicted `final`, which no longer holds from this block on |
+| `begun`, `height` | the ids of a table that is being paid, and the chain's height before it |
+| `adopted`, `dismissed` | [payment, id] for other payments that count for that table; payments that do not |
+| `skipped` | [payment, id, wei] for the rows that the user has skipped because of a payment of another amount |
+| `finished`, `at` | the ids of a table that a command has reported as paid, and the time of its last payment |
+| `listed` | the payments that a command has shown as doubts |
+| `checked` | the user has confirmed that no hidden transaction below this nonce was made under an id |
+
+Release 0.27 wrote format 1 to `signed/KEY`: `hash` and `nonce`, `checked`, and `reported` for a finished round.
 """
 
 import json
+from collections import defaultdict
 from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
+from typing import Any
 
-from raclette.store.files import make_folder
+from raclette.store.files import make_folder, private
+from raclette.system.files import sync_file, sync_folder
+from raclette.wallet.pending_transactions import Sent
 
-FORMAT = 1
+FORMAT = 2
+# This holds any payment with a message. The node is asked for larger transactions.
+RAW_BYTES_MAX = 8_192
 
 
 class SigningLog:
-    """One account's log on one chain. `read` fills the attributes."""
+    """One account's log on one chain. `read` fills the attributes. Payments are named by `Paid.reference`."""
 
     def __init__(self, wallet: Path, genesis: str, account: bytes) -> None:
-        self._path = wallet / "signed" / sha256(genesis.encode() + account).hexdigest()
+        name = sha256(genesis.encode() + account).hexdigest()
+        self._path = wallet / "waiting" / "signed" / name
+        self._bytes_read = {wallet / "signed" / name: 0, self._path: 0}
         self.hashes: set[str] = set()
         self.nonces: set[int] = set()
-        # The user has confirmed that no transaction below this nonce was made under an id of this wallet.
+        self.signed: dict[str, Sent] = {}  # those whose bytes are known, by hash
+        self.ids: dict[str, str] = {}  # by hash
+        self.rows: set[str] = set()
+        self.abandoned: set[str] = set()
+        self.final: dict[str, tuple[int, bool]] = {}
+        self.adopted = defaultdict[str, list[str]](list)  # a payment's further ids, the latest last
+        self.dismissed: set[str] = set()
+        self.skipped: set[tuple[str, str, int]] = set()
+        self.listed: set[str] = set()
+        self.unfinished: dict[str, int] = {}  # by id, the height at which its table was begun
+        self.finished: dict[str, float] = {}  # by id, in seconds since 1970
         self.checked = 0
-        self.reported: set[str] = set()  # the rounds of tables that a command has shown as finished
+        self.reported: set[str] = set()  # the least id of each round that release 0.27 has shown as finished
 
     def read(self) -> None:
-        """Load the file, if there is one. Raises OSError."""
-        for line in self._path.read_bytes().splitlines() if self._path.exists() else ():
-            with suppress(ValueError, TypeError, AttributeError):  # a line that a crash has cut
-                self._take(json.loads(line))
+        """Load the lines that are new, also those of other commands. Raises OSError."""
+        for path, start in self._bytes_read.items():
+            with suppress(FileNotFoundError, NotADirectoryError), path.open("rb") as file:
+                file.seek(start)
+                text = file.read()
+                whole = text.rfind(b"\n") + 1  # another command may be writing the rest
+                self._bytes_read[path] += whole
+                for line in (text[:whole] if path == self._path else text).splitlines():
+                    with suppress(ValueError, TypeError, LookupError, AttributeError):  # a line that a crash has cut
+                        self._take(json.loads(line))
 
-    def append(self, **entry: str | int | None) -> None:
-        """Add a line. Raises OSError."""
-        make_folder(self._path.parent)
-        with self._path.open("a", encoding="utf-8", newline="\n") as file:
-            file.write("\n" + json.dumps({"format": FORMAT, **entry}))
-        self._take(entry)
+    def append(self, **entry: object) -> None:
+        """Add a line durably. The attributes have it after the next `read`. Raises OSError."""
+        if is_new := not self._path.exists():
+            make_folder(self._path.parent)
+        with open(self._path, "ab", opener=private) as file:
+            file.write(f"\n{json.dumps({'format': FORMAT, **entry})}\n".encode())  # also after a cut line
+            file.flush()
+            sync_file(file.fileno())
+        if is_new:
+            sync_folder(self._path.parent)
 
-    def _take(self, entry: dict[str, str | int | None]) -> None:
-        if isinstance(transaction_hash := entry.get("hash"), str):
-            self.hashes.add(transaction_hash)
-        if isinstance(nonce := entry.get("nonce"), int):
-            self.nonces.add(nonce)
-        if isinstance(reported := entry.get("reported"), str):
-            self.reported.add(reported)
-        if isinstance(checked := entry.get("checked"), int):
-            self.checked = max(self.checked, checked)
+    def note_signed(self, sent: Sent, payment_id: str | None, *, is_row: bool = False) -> None:
+        """Add a transaction before any node gets it. Raises OSError."""
+        raw = {"raw": sent.raw.hex()} if is_row or len(sent.raw) <= RAW_BYTES_MAX else {}
+        self.append(hash=sent["hash"], nonce=sent["nonce"], **raw, id=payment_id, is_row=is_row)
+
+    def _take(self, entry: dict[str, Any]) -> None:
+        if "hash" in entry:
+            self._take_signed(entry["hash"], entry)
+        if "abandoned" in entry:
+            self.abandoned.add(entry["abandoned"])
+        if "unconfirmed_from" in entry:
+            self.final = {key: place for key, place in self.final.items() if place[0] < entry["unconfirmed_from"]}
+        self.final.update({key: (block, succeeded) for key, block, succeeded in entry.get("final", ())})
+        for payment_id in entry.get("begun", ()):
+            self.unfinished.setdefault(payment_id, entry["height"])
+        for payment, payment_id in entry.get("adopted", ()):
+            self.adopted[payment].append(payment_id)
+        self.dismissed.update(entry.get("dismissed", ()))
+        self.skipped.update((payment, payment_id, wei) for payment, payment_id, wei in entry.get("skipped", ()))
+        self.listed.update(entry.get("listed", ()))
+        for payment_id in entry.get("finished", ()):
+            self.unfinished.pop(payment_id, None)
+            self.finished[payment_id] = entry["at"]
+        if "reported" in entry:
+            self.reported.add(entry["reported"])
+        self.checked = max(self.checked, entry.get("checked", 0))
+
+    def _take_signed(self, transaction_hash: str, entry: dict[str, Any]) -> None:
+        self.hashes.add(transaction_hash)
+        self.abandoned.discard(transaction_hash)  # the same bytes are signed again
+        if entry["nonce"] is not None:
+            self.nonces.add(entry["nonce"])
+        if "raw" in entry:
+            self.signed[transaction_hash] = Sent(bytes.fromhex(entry["raw"]), entry["nonce"])
+        if entry.get("id"):
+            self.ids[transaction_hash] = entry["id"]
+        if entry.get("is_row"):
+            self.rows.add(transaction_hash)

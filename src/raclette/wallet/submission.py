@@ -96,7 +96,7 @@ async def send_in_turn(
             try:
                 return await hand_over(client, sent.raw, sent["nonce"], keep, sender=address)
             except RpcError as error:
-                # `_submit` has marked the refusal as `is_of_repetition` if it could not confirm the rival's win.
+                # `submit` has marked the refusal as `is_of_repetition` if it could not confirm the rival's win.
                 has_rival_won = not error.is_of_repetition and has_rival(error)
                 if not tries_left or not has_rival_won:
                     raise
@@ -122,7 +122,7 @@ async def hand_over(
     if keep is not None:
         keep.keep(sent)
     try:
-        await _submit(client, sent, sender)
+        await submit(client, sent, sender)
     except asyncio.CancelledError as interrupt:
         interrupt.add_note(f"{sent['hash']} may be sent: {CHECK_BALANCE_ADVICE}")
         raise
@@ -162,7 +162,7 @@ async def _refuse_earlier_copy(client: RpcClient, sent: Sent) -> None:
     raise RpcError(REFUSAL, f"already known: another command has sent {sent['hash']}", {"reason": "already-known"})
 
 
-async def _submit(client: RpcClient, sent: Sent, sender: bytes | None) -> None:
+async def submit(client: RpcClient, sent: Sent, sender: bytes | None) -> None:
     """Submit a transaction, and check whether a refusal answers a second copy. Raises RpcError, Unreachable."""
     try:
         await client.call(SEND, "0x" + sent.raw.hex())

@@ -27,6 +27,7 @@ from raclette.primitives.currency import Currency
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import AccountKey, checksum_address, parse_address
 from raclette.wallet import operations
+from raclette.wallet.account_transactions import Earlier
 from raclette.wallet.chain_facts import height_of
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_in
@@ -73,14 +74,7 @@ async def read_treasury(client: RpcClient) -> Treasury:
 
 async def query_each(client: RpcClient, query: str, arguments: Sequence[Any], block: str = "latest") -> list[Any]:
     """Run a query once for each list of arguments. Raises RpcError."""
-    answers = []
-    for start in range(0, len(arguments), _BATCH):
-        calls = [("raclette_query", (query, one, block)) for one in arguments[start : start + _BATCH]]
-        for answer in await client.batch(calls):
-            if isinstance(answer, RpcError):
-                raise answer
-            answers.append(answer)
-    return answers
+    return await client.call_each("raclette_query", [(query, one, block) for one in arguments], _BATCH)
 
 
 async def read_member(client: RpcClient, account: bytes) -> dict[str, Any]:
@@ -101,6 +95,25 @@ async def successors_of(client: RpcClient, account: bytes) -> list[bytes]:
             break
         lineage.append(parse_address(successor))
     return lineage[1:]
+
+
+async def present_addresses(client: RpcClient, accounts: Collection[bytes]) -> dict[bytes, bytes]:
+    """Map addresses to those that their accounts have after all recoveries."""
+    present, moving = {account: account for account in accounts}, list(accounts)
+    for _ in range(RECOVERIES_MAX):
+        members = await query_each(client, "member", [[checksum_address(present[account])] for account in moving])
+        successors = zip(moving, (member["successor"] for member in members), strict=True)
+        moved = {account: parse_address(successor) for account, successor in successors if successor}
+        present, moving = present | moved, list(moved)
+    return present
+
+
+def claimed_by(transaction: Earlier) -> bytes | None:
+    """Return the address that a transaction has recovered; None if it is no successful `Claim`."""
+    payee, _, data = transaction.purposes[0]
+    if payee != RESERVE or not data or transaction.block is None or not transaction.succeeded:
+        return None
+    return action.old if isinstance(action := parse_action(data), Claim) else None
 
 
 async def present_names(client: RpcClient, accounts: Collection[str]) -> dict[str, str | None]:

@@ -87,6 +87,12 @@ def send(
             metavar="COLUMN", help="With --table: leave out the column with this title or number. Repeatable."
         ),
     ] = None,
+    skip_doubtful: Annotated[
+        str,
+        typer.Option(
+            metavar="LINES", help="With --table: these doubtful rows are paid already: `all`, or lines such as 4,9-12."
+        ),
+    ] = "",
     yes: Annotated[bool, typer.Option("--yes", "-y", help="With --table: do not ask after the preview.")] = False,
     sender: From = None,
     fee: Fee = None,
@@ -106,15 +112,17 @@ def send(
     user_wallet = Wallet(wallet)
     sending = Sender("send", wallet, wait, again, payment_id, max_fee=max_fee)
     if table is not None:
-        from raclette.cli.accounts.table_payments import pay_table
+        from raclette.cli.accounts.table_payments import TableOptions, pay_table
 
         if name is not None or message or not wait:
             raise ConfigError("--table takes receivers, amounts and messages from its rows, and waits for their blocks")
         key = signing_key(user_wallet, sender, rpc)
-        pay_table(table, sending, key, fee, rpc, ignored_columns=ignore_column or (), yes=yes, json=json)
+        pay_table(table, sending, key, rpc, TableOptions(fee, ignore_column or (), skip_doubtful, yes, json))
         return
-    if ignore_column:
-        raise ConfigError("--ignore-column says how to read a table; add --table FILE")
+    if ignore_column or skip_doubtful:
+        raise ConfigError(
+            f"{'--ignore-column' if ignore_column else '--skip-doubtful'} is for a table; add --table FILE"
+        )
     who: Recipient | str  # already resolved by the prompt, or still as typed
     if name is None:
         prompts.require_terminal()

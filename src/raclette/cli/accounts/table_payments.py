@@ -1,14 +1,19 @@
 """`raclette send --table FILE`: shows a table of payments, pays its missing rows, and prints each row's outcome."""
 
-from collections.abc import Sequence
+import re
+import time
+from collections import Counter
+from collections.abc import Container, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple, NoReturn
 
 import typer
 
 from raclette.cli import prompts
 from raclette.cli.connection import at_node
+from raclette.cli.formatting import format_utc
 from raclette.cli.listing import print_rows
 from raclette.cli.names import names_at
 from raclette.cli.output import REFUSED, WAITS, console, print_json, readable
@@ -18,71 +23,93 @@ from raclette.cli.sent_transactions import note_sent
 from raclette.cli.summaries import print_notes
 from raclette.ledgers.traits import OUTPUTS, TREASURY
 from raclette.primitives.currency import Currency, show_money
-from raclette.primitives.errors import ConfigError, Refused
-from raclette.primitives.keys import AccountKey, checksum_address
+from raclette.primitives.errors import ConfigError, DecodeError, Refused
+from raclette.primitives.keys import AccountKey, checksum_address, parse_address
+from raclette.primitives.spelling import id_key, quoted
 from raclette.store.table_files import read_table
 from raclette.wallet import operations
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
-from raclette.wallet.names import Recipient, with_address
+from raclette.wallet.names import Names, Recipient, with_address
+from raclette.wallet.payment_ids import is_round, name_in
 from raclette.wallet.payment_tables import Payment, payments_listed, plain_rows
+from raclette.wallet.reconciliation import Paid
+from raclette.wallet.rpc_errors import RpcError
+from raclette.wallet.send_records import RETRIES_S
 from raclette.wallet.sending import refuse_high_fee, request_of
-from raclette.wallet.table_payments import Line, Part, TablePayer
+from raclette.wallet.table_payments import DONE, IN_DOUBT, Answers, Line, TablePayer
 from raclette.wallet.treasury import query_each
 
 
-def pay_table(
-    path: Path,
-    sending: Sender,
-    key: AccountKey,
-    fee: str | None,
-    rpc: str,
-    *,
-    ignored_columns: Sequence[str],
-    yes: bool,
-    json: bool,
-) -> None:
-    """Pay the table. Exits with WAITS if a row waits for a block, and with REFUSED if one has failed."""
-    currency, wallet, price_at = at_node(rpc, currency_of), Wallet(sending.wallet), gas_price_source(fee)
-    reading = read_table(path, partial(payments_listed, currency=currency, ignored=ignored_columns), plain_rows)
+class TableOptions(NamedTuple):
+    """The values of --fee, --ignore-column, --skip-doubtful, --yes and --json."""
+
+    fee: str | None
+    ignored_columns: Sequence[str]
+    skip_doubtful: str
+    yes: bool
+    json: bool
+
+
+def pay_table(path: Path, sending: Sender, key: AccountKey, rpc: str, options: TableOptions) -> None:
+    """Pay the table. Exits with WAITS if a row waits for a block, and with REFUSED if one has failed or is in doubt."""
+    currency, wallet, price_at = at_node(rpc, currency_of), Wallet(sending.wallet), gas_price_source(options.fee)
+    reading = read_table(path, partial(payments_listed, currency=currency, ignored=options.ignored_columns), plain_rows)
     print_notes(reading.summary)
     if sending.payment_id is not None and reading.items[0].id:
         raise ConfigError(f"{path} has a column of ids, and --id would give its rows others; omit --id")
-    parts: list[Part] = []
+    name = None if sending.payment_id is None else id_key(sending.payment_id)
+    if name == "":
+        raise ConfigError("--id is empty; give the table an id, or omit the option")
+    skipped = _lines_in(options.skip_doubtful, last_line=reading.items[-1].line)
 
-    async def work(client: RpcClient) -> TablePayer:
+    async def work(client: RpcClient) -> None:
         capabilities = await operations.capabilities_for(client, "send")
         lines = await _resolve(client, wallet, path, reading.items, has_coins=OUTPUTS in capabilities)
         chain = await request_of(client, key.address, sending.command, ())
-        payer = TablePayer(client, key, wallet.folder, chain, await price_at(client), has_coins=OUTPUTS in capabilities)
-        parts.extend(await payer.plan(lines, sending.payment_id, again=sending.again))
-        if all(part.is_paid for part in parts):
-            return payer
-        missing = [part for part in parts if not part.outcome]
-        if TREASURY in capabilities:
-            await _check_members(client, path, missing)
-        fees = [payer.fee_of(part) for part in missing]
-        refuse_high_fee(max(fees, default=0), sending.fee_max)
-        await _preview(client, key.address, parts, sum(fees), currency, json=json)
-        await warn_of_released(client, key.address)
-        if missing and not yes:
-            prompts.confirm("Pay them?")
-        with progress_bar() as progress:
-            bar = progress.add_task("paying", total=sum(len(part.lines) for part in parts if not part.is_paid))
-            try:
-                wait = partial(wait_for_outcome, client)
-                await payer.pay(parts, wait, sending.fee_max, lambda part: progress.advance(bar, len(part.lines)))
-            except BaseException:
-                if sent := [part.outcome["hash"] for part in missing if part.outcome]:
-                    note_sent(sent[-1:])
-                    print_notes([f"{_counts(parts)}; repeat the command to pay the rest."])
-                raise
-        return payer
+        payer = TablePayer(client, key, wallet.folder, chain, lines, await price_at(client))
+        await payer.plan(name, Answers(sending.again, skipped))
+        if options.skip_doubtful != "all":
+            _refuse_skipping_unpaid(payer, skipped)
+        if not payer.was_paid and not payer.in_state(*IN_DOUBT):
+            if TREASURY in capabilities:
+                await _check_members(client, path, payer.in_state("not paid"))
+            await _confirm(client, key.address, payer, currency, sending.fee_max, options)
+            await _pay(client, payer, sending.fee_max)
+        _report(payer, currency, json=options.json)
+        if payer.in_state(*IN_DOUBT):
+            await _refuse_doubts(client, payer, currency, again=sending.again)
+        if payer.waits or not payer.is_done():
+            reason = f"{payer.waits}; " if payer.waits else ""
+            print_notes(
+                [f"The table is not finished: {reason}repeat the command later, which pays only the missing rows."]
+            )
+            raise typer.Exit(REFUSED if payer.in_state("failed") else WAITS)
+        await _finish(client, payer)
 
-    payer = at_node(rpc, work)
-    _report(parts, currency, has_ids=bool(sending.payment_id or reading.items[0].id), json=json)
-    payer.note_reported(parts)
+    at_node(rpc, work)
+
+
+def _lines_in(option: str, last_line: int) -> Container[int]:
+    """Return the lines that --skip-doubtful names. Raises ConfigError."""
+    if option == "all":
+        return range(last_line + 1)
+    lines = set[int]()
+    for word in option.replace(",", " ").split():
+        span = re.fullmatch(r"([0-9]{1,9})(?:-([0-9]{1,9}))?", word)
+        if not span or not (first := int(span[1])) <= (last := int(span[2] or span[1])) <= last_line:
+            raise ConfigError(
+                f"--skip-doubtful {quoted(word)}: accepted: all, or lines up to {last_line} such as 4,9-12"
+            )
+        lines.update(range(first, last + 1))
+    return lines
+
+
+def _refuse_skipping_unpaid(payer: TablePayer, skipped: Container[int]) -> None:
+    if unpaid := [line.payment.line for line in payer.in_state("not paid") if line.payment.line in skipped]:
+        problem = f"--skip-doubtful names line {min(unpaid)}, which nothing has paid"
+        raise ConfigError(f"{problem}. Nothing was sent; repeat the command without that option to see the doubts")
 
 
 async def _resolve(
@@ -90,10 +117,12 @@ async def _resolve(
 ) -> list[Line]:
     """Find each row's account. Raises ConfigError, which names the line."""
     names, accounts, lines = names_at(client, wallet, is_bulk=True), dict[str, Recipient](), []
+    with_messages = {payment.receiver for payment in payments if payment.message}
     for payment in payments:
         try:
             if payment.receiver not in accounts:
-                accounts[payment.receiver] = await names.resolve(payment.receiver)
+                needs_key = payment.receiver in with_messages
+                accounts[payment.receiver] = await _account_of(names, payment.receiver, needs_key=needs_key)
             if payment.message and has_coins:
                 raise ConfigError("this chain's ledger carries no messages; delete that column")
             if payment.message and accounts[payment.receiver].public_key is None:
@@ -105,11 +134,18 @@ async def _resolve(
     return lines
 
 
-async def _check_members(client: RpcClient, path: Path, parts: Sequence[Part]) -> None:
+async def _account_of(names: Names, receiver: str, *, needs_key: bool) -> Recipient:
+    if not needs_key:
+        with suppress(DecodeError):  # an address needs no request
+            return Recipient(parse_address(receiver), None, receiver)
+    return await names.resolve(receiver)
+
+
+async def _check_members(client: RpcClient, path: Path, lines: Sequence[Line]) -> None:
     """Raise Refused for a row that pays no active member, which a chain with a treasury would refuse."""
-    lines = [line for part in parts for line in part.lines]
+    lines = _in_order(lines)
     members = await query_each(client, "member", [[checksum_address(line.to.address)] for line in lines])
-    for (payment, _), member in zip(lines, members, strict=True):
+    for payment, member in zip((line.payment for line in lines), members, strict=True):
         if member["status"] != "member":
             problem = f"{payment.receiver} is {'no member' if member['status'] == 'new' else member['status']}"
             raise Refused(
@@ -117,61 +153,145 @@ async def _check_members(client: RpcClient, path: Path, parts: Sequence[Part]) -
             )
 
 
-async def _preview(
-    client: RpcClient, payer: bytes, parts: Sequence[Part], fees: int, currency: Currency | None, *, json: bool
+async def _confirm(
+    client: RpcClient, account: bytes, payer: TablePayer, currency: Currency | None, fee_max: int, options: TableOptions
 ) -> None:
-    """Show all rows, the total and the balance. Raises Refused if the money does not suffice."""
-    if not json:
-        _print_rows(parts, currency)
-    missing = [line.payment for part in parts if not part.outcome for line in part.lines]
-    total, show = sum(payment.wei for payment in missing), partial(show_money, currency=currency)
-    balance = int(await client.call("eth_getBalance", checksum_address(payer), "pending"), 16)
-    sums = f"{len(missing):,} rows to pay: {show(total)}, and {show(fees)} of fees; the balance is {show(balance)}"
-    if total + fees > balance:
-        raise Refused("insufficient-funds", f"{sums}, which lacks {show(total + fees - balance)}. Nothing was sent")
+    """Show all rows, the total and the balance, and ask. Raises Refused if the money does not suffice."""
+    missing, fees, show = payer.in_state("not paid"), payer.fees(), partial(show_money, currency=currency)
+    refuse_high_fee(max(fees, default=0), fee_max)
+    if not options.json:
+        _print_rows(payer, currency)
+    total = sum(line.payment.wei for line in missing)
+    balance = int(await client.call("eth_getBalance", checksum_address(account), "pending"), 16)
+    sums = f"{len(missing):,} rows to pay: {show(total)}, and {show(sum(fees))} of fees; the balance is {show(balance)}"
+    if (lack := total + sum(fees) - balance) > 0:
+        raise Refused("insufficient-funds", f"{sums}, which lacks {show(lack)}. Nothing was sent")
     print_notes([f"{sums}."])
+    if repeated := sum(line.earlier is not None for line in missing):
+        print_notes(
+            [f"Because of --again, {repeated:,} of them are paid although the account has paid the like before."]
+        )
+    await warn_of_released(client, account)
+    if missing and not options.yes:
+        prompts.confirm("Pay them?")
 
 
-def _state(part: Part) -> str:
-    outcome = part.outcome
-    if "block" not in outcome:
-        return "pending" if outcome else "not paid"
-    return ("paid before" if "sent_before" in outcome else "paid") if part.is_paid else "failed"
+async def _pay(client: RpcClient, payer: TablePayer, fee_max: int) -> None:
+    with progress_bar() as progress:
+        bar = progress.add_task("paying", total=len(payer.lines))
+
+        def show_progress() -> None:
+            progress.update(bar, completed=len(payer.in_state(*DONE)))
+
+        try:
+            await payer.pay(partial(wait_for_outcome, client), fee_max, show_progress)
+        except BaseException:
+            if payer.sent:
+                note_sent(payer.sent[-1:])
+                print_notes([f"{_counts(payer)}; repeat the command to pay the rest."])
+            raise
 
 
-def _in_order(parts: Sequence[Part]) -> list[tuple[Line, Part]]:
-    return sorted(((line, part) for part in parts for line in part.lines), key=lambda pair: pair[0].payment.line)
+async def _finish(client: RpcClient, payer: TablePayer) -> None:
+    """Note a paid table as reported. Raises Refused if this may be the next run of a regular job."""
+    paid_at = time.time()
+    if payer.was_paid:
+        block = payer.last_block()
+        paid_at = payer.finished_at() or (await _times_of(client, [block])).get(block, 0)
+    with suppress(OSError):  # the next table then stops and asks
+        payer.note_reported(paid_at)
+    if payer.was_paid and not payer.has_ids and time.time() - paid_at > RETRIES_S:
+        raise Refused(
+            "repeated-late",
+            f"this table was paid over {RETRIES_S // 3_600} hours ago, up to block {payer.last_block():,}. Nothing was "
+            "sent now. If this command is a retry, nothing is left to do; to pay the table once more, add --again "
+            "once, and give future tables an --id",
+        )
+    if payer.was_paid:
+        again = "use a new --id" + " and --ignore-column id" * bool(payer.lines[0].payment.id)
+        print_notes(
+            [f"Nothing was sent now. To pay the whole table once more, {again if payer.has_ids else 'add --again'}."]
+        )
 
 
-def _counts(parts: Sequence[Part]) -> str:
-    states = [_state(part) for _, part in _in_order(parts)]
-    return ", ".join(f"{states.count(state):,} {state}" for state in dict.fromkeys(states))
+async def _times_of(client: RpcClient, blocks: Sequence[int]) -> dict[int, int]:
+    """Return the timestamps of those blocks that the node has."""
+    with suppress(RpcError):  # it has pruned one
+        headers = await client.call_each("eth_getBlockByNumber", [(hex(number), False) for number in blocks])
+        return {number: int(one["timestamp"], 16) for number, one in zip(blocks, headers, strict=True) if one}
+    return {}
 
 
-def _print_rows(parts: Sequence[Part], currency: Currency | None) -> None:
-    def cells(line: Line, part: Part) -> tuple[str, ...]:
-        payment, block = line.payment, part.outcome.get("block", "")
-        texts = map(readable, (line.to.name, show_money(payment.wei, currency), payment.message, payment.id))
-        return str(payment.line), *texts, _state(part), str(block)
+async def _refuse_doubts(client: RpcClient, payer: TablePayer, currency: Currency | None, *, again: bool) -> NoReturn:
+    """List each row in doubt with its earlier payment, and raise Refused with the possible answers."""
+    past, show = payer.past, partial(show_money, currency=currency)
+    doubts = [(line, line.earlier) for line in _in_order(payer.in_state(*IN_DOUBT)) if line.earlier is not None]
+    block_of = {earlier.hash: past.transactions[earlier.hash].block for _, earlier in doubts}
+    times = await _times_of(client, sorted(set(filter(None, block_of.values()))))
+
+    def described(line: Line, earlier: Paid) -> str:
+        when = f" of {format_utc(times[block])}" if (block := block_of[earlier.hash]) in times else ""
+        name = name_in(earlier.ids[0]) if earlier.ids else ""
+        origin = f"under the id {name}" if name and not is_round(name) else "by a table without ids" * bool(name)
+        if earlier.origin == "foreign":
+            origin = origin or "by another wallet, key or program"
+        unfinished = "; that table is not finished" * (earlier.origin == "unfinished")
+        payee = "" if earlier.purpose.payee == line.to.address else f" to {checksum_address(earlier.purpose.payee)}"
+        return readable(
+            f"line {line.payment.line}, {show(line.payment.wei)} to {line.to.name}: {show(earlier.purpose.wei)} was "
+            f"already paid{payee} {origin or 'by this wallet'}, as {earlier.hash}, which is "
+            f"{past.place_of(earlier.hash)}{when}{unfinished}"
+        )
+
+    print_notes([described(*doubt) for doubt in doubts])
+    payer.note_listed()
+    sent = f"{len(payer.sent):,} transactions were sent before this was seen" if payer.sent else "Nothing was sent now"
+    skip = "If the earlier payments were for these rows, add --skip-doubtful all, which pays only the other rows"
+    if taken := payer.in_state("id taken"):
+        problem = f"line {_in_order(taken)[0].payment.line}: its id has sent other contents"
+        raise Refused("id-taken", f"{problem}. {sent}. {skip}; to pay a listed row as well, give it a new id")
+    repeat = "repeat the command with --again" if again else "add --again"
+    raise Refused(
+        "equal-payment",
+        f"{len(doubts):,} of the rows may be paid already, as listed above. {sent}. {skip}. If they were for something "
+        f"else, {repeat}, which pays the listed rows too. For a mixture, give --skip-doubtful the lines that are "
+        "paid, such as 4,9-12, together with --again",
+    )
+
+
+def _in_order(lines: Sequence[Line]) -> list[Line]:
+    return sorted(lines, key=lambda line: line.payment.line)
+
+
+def _counts(payer: TablePayer) -> str:
+    states = Counter(line.state for line in _in_order(payer.lines))
+    return ", ".join(f"{count:,} {state}" for state, count in states.items())
+
+
+def _block_of(payer: TablePayer, line: Line) -> int | None:
+    return (
+        None if line.earlier is None or line.state == "not paid" else payer.past.transactions[line.earlier.hash].block
+    )
+
+
+def _print_rows(payer: TablePayer, currency: Currency | None) -> None:
+    def cells(line: Line) -> tuple[object, ...]:
+        payment = line.payment
+        texts = line.to.name, show_money(payment.wei, currency), payment.message, payment.id
+        return payment.line, *texts, line.state, _block_of(payer, line)
 
     columns = ("line", "receiver", "amount", "message", "id", "state", "block")
-    print_rows(columns, [cells(*pair) for pair in _in_order(parts)], numbers=("line", "amount", "block"))
+    print_rows(columns, list(map(cells, _in_order(payer.lines))), numbers=("line", "amount", "block"))
 
 
-def _report(parts: Sequence[Part], currency: Currency | None, *, has_ids: bool, json: bool) -> None:
-    def described(line: Line, part: Part) -> dict[str, Any]:
+def _report(payer: TablePayer, currency: Currency | None, *, json: bool) -> None:
+    def described(line: Line) -> dict[str, Any]:
         row = {"line": line.payment.line, "to": checksum_address(line.to.address), "amount": str(line.payment.wei)}
-        return row | {"state": _state(part), "hash": part.outcome.get("hash"), "block": part.outcome.get("block")}
+        earlier = None if line.state == "not paid" else line.earlier
+        return row | {"state": line.state, "hash": earlier and earlier.hash, "block": _block_of(payer, line)}
 
-    states = {_state(part) for part in parts}
     if json:
-        print_json([described(*pair) for pair in _in_order(parts)])
+        print_json(list(map(described, _in_order(payer.lines))))
     else:
-        _print_rows(parts, currency)
-        console.print(f"{_counts(parts)}.", markup=False)
-    if states == {"paid before"}:
-        print_notes([f"Nothing was sent now. To pay the table again, {'use new ids' if has_ids else 'add --again'}."])
-    elif not all(part.is_paid for part in parts):
-        reason = next((f"{part.outcome['waits']}; " for part in parts if "waits" in part.outcome), "")
-        print_notes([f"The table is not finished: {reason}repeat the command later, which pays only the missing rows."])
-        raise typer.Exit(REFUSED if "failed" in states else WAITS)
+        _print_rows(payer, currency)
+        console.print(f"{_counts(payer)}.", markup=False)

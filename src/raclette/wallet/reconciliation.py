@@ -1,0 +1,124 @@
+"""The decision whether something was paid: `reconcile` matches the rows of a table with the payer's earlier payments.
+
+A single payment is a table of one row. Payees are *persons*: the address that an account has after all its recoveries.
+The page's `wallet/table/reconcile.js` decides alike, and both run `tests/wallet/reconciliation_cases.json`.
+"""
+
+from collections import defaultdict, deque
+from collections.abc import Container, Iterator, Sequence
+from typing import Literal, NamedTuple
+
+# Where the rows' ids come from: a single command's --id, a column, the table's --id, or the table's own contents.
+type Ids = Literal["single", "rows", "table", "none"]
+# What the wallet knows about the purpose of a payment:
+# - settled: it has made it as a single payment, or has reported its table as finished.
+# - unfinished: it belongs to a table that the wallet has begun, and has not reported as finished.
+# - dismissed: the user has said that it was for something else.
+# - foreign: nothing, since another wallet, program or key has made it.
+type Origin = Literal["settled", "unfinished", "dismissed", "foreign"]
+# - paid: the payment, which may still be pending, carries the row's id.
+# - taken: the row's own id has paid something else.
+# - doubtful: the payment may have been meant for the row.
+type State = Literal["paid", "taken", "doubtful", "unpaid"]
+
+
+class Purpose(NamedTuple):
+    """What is asked for, apart from nonce, coins and fee. A memo is no `data`, since each is encrypted anew."""
+
+    payee: bytes  # b"" creates a contract
+    wei: int
+    data: bytes = b""
+
+
+class Row(NamedTuple):
+    """A payment that is to be made once under its own id, or its table's."""
+
+    purpose: Purpose
+    id: str
+
+
+class Paid(NamedTuple):
+    """An earlier payment: a transaction, or one of its outputs. `ids` are those that it is known to carry."""
+
+    hash: str
+    output: int
+    purpose: Purpose
+    ids: tuple[str, ...]
+    origin: Origin
+
+    @property
+    def reference(self) -> str:
+        """A text that identifies it."""
+        return f"{self.hash}:{self.output}"
+
+
+class Verdict(NamedTuple):
+    """A row's state, and the payment that causes it; None only if the row is unpaid."""
+
+    state: State
+    payment: Paid | None = None
+
+
+def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at: int | None = None) -> list[Verdict]:
+    """Return each row's verdict. `payments` are sorted from the oldest, and each pays at most one row.
+
+    If the wallet has the table as unfinished, `begun_at` is the number of payments that preceded it.
+    """
+    verdicts = _match_by_id(rows, payments)
+    explained = {verdict.payment for verdict in verdicts.values()}
+    if ids in ("single", "rows"):
+        carrier = {one: payment for payment in reversed(payments) for one in payment.ids}
+        verdicts |= {at: Verdict("taken", carrier[row.id]) for at, row in _open(rows, verdicts) if row.id in carrier}
+    # A new id says that the rows differ from the settled payments before it. Later ones may have continued the table.
+    table_ids = {row.id for row in rows}
+    starts = [at for at, payment in enumerate(payments) if ids == "table" and not table_ids.isdisjoint(payment.ids)]
+    start = 0 if ids == "none" else min([*starts, len(payments) if begun_at is None else begun_at])
+    unexplained = [payment for payment in reversed(payments) if payment not in explained]
+    equal = _suspects(unexplained, trusted={payment for payment in payments[:start] if payment.origin == "settled"})
+    for at, row in list(_open(rows, verdicts)):
+        if equal[row.purpose]:
+            verdicts[at] = Verdict("doubtful", equal[row.purpose].popleft())
+    if ids != "single":
+        # An amount may have been edited after it was paid. Any of that person's open rows can be the edited one.
+        listed = {verdict.payment for verdict in verdicts.values()}
+        edited = {
+            payment.purpose.payee: payment
+            for payment in reversed(unexplained)
+            if payment not in listed and payment.origin != "dismissed"
+            if payment.origin == "unfinished" or not table_ids.isdisjoint(payment.ids)
+        }
+        for at, row in list(_open(rows, verdicts)):
+            if row.purpose.payee in edited:
+                verdicts[at] = Verdict("doubtful", edited[row.purpose.payee])
+    return [verdicts.get(at, Verdict("unpaid")) for at in range(len(rows))]
+
+
+def _open(rows: Sequence[Row], verdicts: dict[int, Verdict]) -> Iterator[tuple[int, Row]]:
+    return ((at, row) for at, row in enumerate(rows) if at not in verdicts)
+
+
+def _match_by_id(rows: Sequence[Row], payments: Sequence[Paid]) -> dict[int, Verdict]:
+    """Return the paid rows by position. Of equal rows, the first ones count as paid."""
+    unmatched = defaultdict[Row, deque[int]](deque)
+    for at, row in enumerate(rows):
+        unmatched[row].append(at)
+    verdicts = {}
+    for payment in payments:
+        waiting = (unmatched.get(Row(payment.purpose, one)) for one in payment.ids)
+        if positions := next(filter(None, waiting), None):
+            verdicts[positions.popleft()] = Verdict("paid", payment)
+    return verdicts
+
+
+def _suspects(newest_first: Sequence[Paid], trusted: Container[Paid]) -> defaultdict[Purpose, deque[Paid]]:
+    """Return the payments that may have been meant for an equal row, newest first.
+
+    A trusted or dismissed payment also clears the older ones, about which the user has decided before.
+    """
+    suspects, cleared = defaultdict[Purpose, deque[Paid]](deque), set[Purpose]()
+    for payment in newest_first:
+        if payment.origin == "dismissed" or payment in trusted:
+            cleared.add(payment.purpose)
+        elif payment.origin == "unfinished" or payment.purpose not in cleared:
+            suspects[payment.purpose].append(payment)
+    return suspects
