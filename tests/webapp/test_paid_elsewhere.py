@@ -1,5 +1,7 @@
 """The wallet page finds in the chain what another browser with the same key has paid of a request."""
 
+import time
+
 import pytest
 from members import Member, network_up
 from page_proxy import proxy_to
@@ -32,7 +34,11 @@ def test_preview_names_payment_of_request_from_another_browser(tmp_path):
             assert "You may have paid this request already: 7.50" in laptop.text()
             assert reference in laptop.text()
             laptop.use("Pay 7.50", "Tick “Pay a second time”")
-            follow(laptop, request.replace("Bread", "Milk"))
+            # The payer can edit the amount and the message, so only a later request is certainly another one.
+            edited = request.replace("Bread", "Milk").replace("7.5", "7.4")
+            follow(laptop, edited)
+            laptop.use("Preview", "Milk", "You may have paid this request already: 7.50")
+            follow(laptop, f"{request.replace('Bread', 'Milk')}&at={int(time.time()) + 700}")
             laptop.use("Preview", "Milk", "Pay 7.50")
             assert "Pay a second time" not in laptop.text()
 

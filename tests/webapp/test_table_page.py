@@ -14,7 +14,9 @@ from raclette.chain.presets import sample_key
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
 PAYEES = [f"0x{sample_key(number).address.hex()}" for number in (1, 2, 3)]
+ROWS = "sample-1;1\nsample-2;2\nsample-3;3\nsample-1;4"
 CENT = 10**16
+SKIP_THEM, PAY_THEM = "They are paid: skip them", "That was for something else: pay them"
 SPELLING = "I have checked the spelling"  # the first payment to sample-3 after one to sample-2 needs this tick
 
 
@@ -74,19 +76,22 @@ def test_page_pays_table_once_and_again_only_on_request(payer, received):
     check(payer, "table")
     payer.use("Preview", "Total 22.70", "Balance 100.00", "sample-2")
     check(payer, "table-preview")
+    payer.use("Pay 22.70", "Row 3: Row 1 pays the same account the same amount", "Tick “Pay a second time”")
+    payer.tick("Pay a second time")
     payer.use("Pay 22.70", "Rows paid: 3 of 3", "Done")
     check(payer, "table-paid")
     assert received() == [2020, 250, 0]
 
     preview(payer, "\n".join(sorted(rows.split("\n"))), "This table is already paid")
     payer.use("Pay the whole table again", "Pay 22.70")
+    payer.tick("Pay a second time")
     payer.use("Pay 22.70", "Rows paid: 3 of 3", "Done")
     assert received() == [4040, 500, 0]
 
     # An edited table is another one, but its unchanged row may be paid.
-    preview(payer, "sample-2\t2.50\nsample-3\t1", "Row 1: You have already paid sample-2 the same amount", "reference")
+    preview(payer, "sample-2\t2.50\nsample-3\t1", "Row 1, 2.50 to sample-2: you have already paid 2.50", "reference")
     check(payer, "table-doubt")
-    payer.use("Pay 3.50", "Tick “Pay a second time”")
+    payer.use(PAY_THEM, "Pay 3.50")
     assert received() == [4040, 500, 0]
 
 
@@ -108,8 +113,8 @@ def test_page_sends_nothing_for_wrong_row_or_too_little_money(payer, proxy):
     assert proxy.sent == []
 
 
-def test_reload_and_second_browser_pay_only_missing_rows(network, proxy, payer, received, tmp_path):
-    rows = "sample-1;1\nsample-2;2\nsample-3;3\nsample-1;4"
+def interrupt(network, proxy, payer, received, table_id=""):
+    """Reload the page after it has paid both rows of sample-1, and has lost the answer for the second."""
     submissions = itertools.count(1)
 
     def lose_later_answers(result):
@@ -118,23 +123,66 @@ def test_reload_and_second_browser_pay_only_missing_rows(network, proxy, payer, 
         return result
 
     proxy.changes["eth_sendRawTransaction"] = lose_later_answers
-    preview(payer, rows, "Total 10.00")
+    preview(payer, ROWS, "Total 10.00", table_id=table_id)
     payer.use("Pay 10.00", "Rows paid: 1 of 4")
     eventually(lambda: received() == [500, 0, 0], "the row whose answer is lost")
     payer.reload()
     proxy.lost = set()
     payer.sees("Passphrase")
     payer.enter({"Passphrase": alice_of(network)[1]}, "Balance")
-    preview(payer, rows, "Still to pay 5.00")
+
+
+def test_retyped_id_of_an_interrupted_table_pays_no_row_twice(network, proxy, payer, received):
+    interrupt(network, proxy, payer, received, table_id="wages-january")
+    preview(payer, ROWS, "2 rows may be paid already", "“wages-january” has already paid 4", table_id="Wages-January")
+    payer.use(SKIP_THEM, "Still to pay 5.00")
+    payer.use("Pay 5.00", "Rows paid: 4 of 4", "Done")
+    preview(payer, ROWS, "This table is already paid", table_id="Wages-January")
+    preview(payer, ROWS, "2 rows may be paid already", table_id="wages-january")
+    assert received() == [500, 200, 300]
+    assert "is not finished" not in payer.text()
+
+
+def test_interrupted_table_without_one_of_its_rows_pays_only_the_rest(network, proxy, payer, received):
+    interrupt(network, proxy, payer, received)
+    preview(payer, ROWS.replace("sample-3;3\n", ""), "2 rows may be paid already")
+    payer.use(SKIP_THEM, "Still to pay 2.00")
+    payer.use("Pay 2.00", "Rows paid: 3 of 3", "Done")
+    assert received() == [500, 200, 0]
+
+
+def test_unfinished_table_is_shown_after_a_reload_and_continued_with_one_button(network, proxy, payer, received):
+    interrupt(network, proxy, payer, received, table_id="may")
+    payer.sees("The table “may” is not finished: at least 1 of 4 rows are paid")
+    check(payer, "table-unfinished")
+    eventually(lambda: "Sending…" not in payer.text(), "the outcome of the second row")
+    payer.use("Continue the table", "Still to pay 5.00")
+    payer.use("Pay 5.00", "Rows paid: 4 of 4", "Done")
+    assert received() == [500, 200, 300]
+    assert "is not finished" not in payer.text()
+
+
+def test_column_of_member_numbers_leaves_a_way_to_next_months_wages(payer, received):
+    rows = "ID,name,amount\n1001,sample-1,1"
+    preview(payer, rows, "Total 1.00")
+    payer.use("Pay 1.00", "Rows paid: 1 of 1", "Done")
+    preview(payer, rows, "This table is already paid")
+    payer.use("Check it without the column of ids", "1 row may be paid already")
+    payer.use(PAY_THEM, "Pay 1.00")
+    payer.use("Pay 1.00", "Rows paid: 1 of 1", "Done")
+    assert received() == [200, 0, 0]
+
+
+def test_reload_and_second_browser_pay_only_missing_rows(network, proxy, payer, received, tmp_path):
+    interrupt(network, proxy, payer, received)
+    preview(payer, ROWS, "Still to pay 5.00")
 
     with Member(tmp_path / "other") as other:
         sign_in(other, network.page, *alice_of(network))
-        preview(other, rows, "Still to pay 5.00")
-        other.tick(SPELLING)
+        preview(other, ROWS, "Still to pay 5.00")
         other.use("Pay 5.00", "Rows paid: 4 of 4", "Done")
 
     # The first browser's preview is outdated by now.
-    payer.tick(SPELLING)
     payer.use("Pay 5.00", "has sent something else meanwhile")
     check(payer, "table-stopped")
     payer.use("Check the table again", "This table is already paid")
@@ -157,7 +205,7 @@ def test_page_and_command_recognise_each_others_rows(network, payer, received, t
             payer.tick(SPELLING)
         payer.use("Pay 5.00", "Rows paid: 1 of 1", "Done")
     network.run("send", "--table", table, "--id=wages-may", "--yes")
-    preview(payer, "sample-3,6", "This id has already paid 5.00", table_id="wages-may")
+    preview(payer, "sample-3,6", "the id “wages-may” has already paid 5.00", table_id="wages-may")
 
     network.run("send", "sample-3", "7", "--id=bill 12")
     preview(payer, "name,amount,id\nsample-3,7,bill 12\nsample-2,8,bill 13", "Still to pay 8.00")

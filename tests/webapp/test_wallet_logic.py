@@ -18,6 +18,7 @@ from raclette.ledgers import traits_of
 from raclette.ledgers.poll import POLL_ADDRESS
 from raclette.primitives.keys import CURVE_ORDER, checksum_address
 from raclette.store.spreadsheets import as_text
+from raclette.wallet.payment_ids import Rounds
 from raclette.wallet.secret_elections.exposure import exposure_of
 from raclette.webapp.imports import PACKAGES
 from raclette.webapp.site import STATIC
@@ -298,3 +299,30 @@ def test_curve_gives_the_bytes_of_the_librarys_own_module(run):
     cases = zip(secrets, reversed(secrets), digests, strict=True)
     results = run(script, *([f"0x{number:064x}" for number in case] for case in cases))
     assert [ours for ours, _ in results] == [librarys for _, librarys in results]
+
+
+def test_page_decides_the_commands_cases_of_reconciliation_alike(run):
+    cases = json.loads((Path(__file__).parents[1] / "wallet" / "reconciliation_cases.json").read_text())
+    script = """async (_, given) => {
+        const { reconcile } = await import("./wallet/table/reconcile.js");
+        const cells = lines => lines.map(line => line.split(" "));
+        const rows = cells(given.rows).map(([payee, value, id]) => ({ payee, value: BigInt(value), id }));
+        const payments = cells(given.payments).map(([payee, value, ids, origin]) =>
+            ({ payee, value: BigInt(value), ids: ids === "-" ? [] : ids.split(","), origin }));
+        return reconcile(rows, payments, given.ids, given.begunAt).map(({ state, payment }) =>
+            payment ? `${state} ${payments.indexOf(payment)}` : state);
+    }"""
+    assert run(script, *([case] for case in cases)) == [case["verdicts"] for case in cases]
+
+
+def test_page_names_the_rounds_of_a_table_as_the_command_does(run):
+    rows = [(ANN, 9, "Zoë's \U0001faea"), (BO, 10, ""), (BO, 9, 'a\u200d"b\\')]
+    script = """async (_, rows) => {
+        const { Rounds } = await import("./wallet/table/ids.js");
+        const rounds = new Rounds(rows.map(([address, wei, message]) => ({ address, value: BigInt(wei), message })));
+        return [rounds.name(2), rounds.oldName(2)];
+    }"""
+    all_rows, known_characters = run(
+        script, *([[(checksum_address(to), *rest) for to, *rest in part]] for part in (rows, rows[1:]))
+    )
+    assert (all_rows[0], known_characters[1]) == (Rounds(rows).name(2), Rounds(rows[1:]).old_name(2))

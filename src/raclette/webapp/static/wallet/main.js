@@ -20,6 +20,7 @@ import { readRequest } from "./requests.js";
 import { NOT_PERMITTED } from "./sending.js";
 import { can, dismiss, notices, refresh, session, startSession } from "./session.js";
 import { standingBanners } from "./treasury/standing.js";
+import { unfinishedBanners } from "./unfinished-tables.js";
 import { announceMessages, unread } from "./unread.js";
 import { openBallots, votesView } from "./votes.js";
 
@@ -86,6 +87,7 @@ function currentBanners() {
     lossBanners(),
     unsentBanners([key.address]),
     pendingBanners(),
+    unfinishedBanners(),
     session.member ? standingBanners(session.member) : !maySend && banner("warn", NOT_PERMITTED),
     notices().map(text => banner("warn", text, button(t("Dismiss"), () => dismiss(text)))),
   ];

@@ -1,17 +1,20 @@
 // The requests that the open account has paid. A payment does not name its request: the browser that sent it knows
-// that, and any other finds only an equal payment in the history.
+// that, and any other finds only the payments to that person in the history.
 import { sha256 } from "@noble/hashes/sha2.js";
 import { shortAddress, toHex, utf8 } from "../lib/bytes.js";
 import { coins, showPrice } from "../lib/local-amounts.js";
 import { call } from "../lib/rpc.js";
 import * as storage from "../lib/storage.js";
 import { dateTime, t } from "../lib/texts.js";
+import { personsIn, sentByFormerKeys } from "./persons.js";
 import { items, session } from "./session.js";
 
 /** @import {PaymentRequest} from "./requests.js" */
 
 // A printed price tag is paid again and again.
 const ATTEMPTS_KEPT = 10;
+// Seconds by which a block's time may precede a request that it has paid, since the nodes' clocks differ.
+const CLOCK_MARGIN_S = 600;
 
 /**
  * Links of older releases have no reference, so the other fields count too.
@@ -46,28 +49,30 @@ export async function paidWarning(request, record) {
 }
 
 /**
- * Return a warning if the history has an equal payment whose request this browser does not know, or is not read yet.
+ * Return a warning if the history is not read yet, or has a payment to that person which may have answered the request.
+ * The payer can edit the amount and the message, so only its time, or another request of this browser, rules one out.
  * @param {PaymentRequest} request
  * @param {import("../lib/outbox.js").Outgoing} record
  */
-function warningFromHistory({ value, message }, record) {
+async function warningFromHistory({ value, madeAt = 0 }, record) {
   /** @type {{hash: string}[]} */
   const attempts = storage.keys(`request/${session.key.address}/`).flatMap(key => storage.load(key) ?? []);
   const known = new Set(attempts.map(attempt => attempt.hash));
   const own = items().filter(item => item.isOwn);
-  const equal = own.find(
-    item =>
-      item.peer === record.to &&
-      item.amount < 0n &&
-      [value, BigInt(record.value)].includes(-item.amount) &&
-      !known.has(item.hash) &&
-      !(message?.trim() && item.text && !item.isDamaged && item.text !== message.trim()),
+  const former = await sentByFormerKeys(own);
+  // A request from the future has a wrong clock, which tells nothing.
+  const since = madeAt > session.chain.time + CLOCK_MARGIN_S ? 0 : madeAt - CLOCK_MARGIN_S;
+  const unknown = [...own, ...former.items].filter(
+    item => item.amount < 0n && !known.has(item.hash) && (item.time ?? Infinity) >= since,
   );
-  if (equal) {
+  const personOf = await personsIn(unknown, [record.to]);
+  const candidates = unknown.filter(item => personOf(item) === record.to);
+  const likeliest = candidates.find(item => -item.amount === value) ?? candidates[0];
+  if (likeliest) {
     return t("You may have paid this request already: {amount} on {time}, reference {hash}.", {
-      amount: coins(-equal.amount, showPrice(-equal.amount)),
-      time: dateTime(equal.time ?? session.chain.time),
-      hash: shortAddress(equal.hash),
+      amount: coins(-likeliest.amount, showPrice(-likeliest.amount)),
+      time: dateTime(likeliest.time ?? session.chain.time),
+      hash: shortAddress(likeliest.hash),
     });
   }
   // Each nonce has one transaction. A pruned history stays short for ever, so it would make every request doubtful.

@@ -77,9 +77,11 @@ function showForm(request, opened) {
     const text = event.clipboardData?.getData("text/plain") ?? "";
     if (text.includes("://") || !TABLE_ROW.test(text)) return;
     event.preventDefault();
-    openTable(opened, text);
+    openTable(opened, screen => screen.showTable(opened, text));
   });
-  const table = !to && h("button.link", { onclick: () => openTable(opened, "") }, t("Pay a table"));
+  const table =
+    !to &&
+    h("button.link", { onclick: () => openTable(opened, screen => screen.showTable(opened, "")) }, t("Pay a table"));
   const show = () => opened.show(t("Pay"), entry, table);
   show();
 
@@ -93,13 +95,13 @@ function showForm(request, opened) {
 }
 
 /**
- * Fetch the screen that pays a table, and show it with these rows.
+ * Fetch the screen that pays a table, and call `show` with its module.
  * @param {ReturnType<typeof sheet>} opened
- * @param {string} pasted
+ * @param {(screen: typeof import("./table/screen.js")) => unknown} show
  */
-async function openTable(opened, pasted) {
+export async function openTable(opened, show) {
   const screen = await import("./table/open.js").then(module => module.loadScreen()).catch(() => null);
-  if (screen) return screen.showTable(opened, pasted);
+  if (screen) return show(screen);
   const problem = t("A part of this page could not be loaded. Check your connection, then reload.");
   opened.show(t("Pay a table"), banner("bad", problem));
 }

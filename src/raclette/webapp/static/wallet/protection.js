@@ -8,6 +8,7 @@ import { isBackedUp, newPassphrase, protect, removeAccount } from "./accounts.js
 import { passphraseFields } from "./entrance.js";
 import { forgetHistory } from "./history.js";
 import { session } from "./session.js";
+import { forgetTables } from "./unfinished-tables.js";
 
 /** @import {Submit} from "../lib/components.js" */
 
@@ -63,7 +64,7 @@ export function openRemoval() {
   const remove = async ({ isSure }) => {
     if (!isSure) throw new Error(t("Tick “{consent}”, or close this sheet.", { consent }));
     removeAccount(address);
-    await forgetHistory(address);
+    await Promise.all([forgetHistory(address), forgetTables(address)]);
     history.replaceState(null, "", "#/accounts");
     location.reload();
   };

@@ -62,7 +62,13 @@ export function openReceive() {
   function showRequest(value, message = "") {
     if (!value) throw new Error(t("Enter an amount above 0."));
     const reference = bytesToHex(randomBytes(6));
-    const link = requestLink(location.origin, { to, value, message: message.trim(), reference });
+    const link = requestLink(location.origin, {
+      to,
+      value,
+      message: message.trim(),
+      reference,
+      madeAt: session.chain?.time,
+    });
     opened.show(
       t("Your request"),
       arrivals(opened, value),

@@ -27,13 +27,15 @@ export const hasPaid = address => payees().includes(address);
 /**
  * Return a warning if an account that was never paid resembles a contact or a payee; else "".
  * @param {Party} party
+ * @param {string[]} [known] Addresses that the member knows to be other accounts.
  */
-export function lookalikeWarning(party) {
+export function lookalikeWarning(party, known = []) {
   if (hasPaid(party.address)) return "";
-  const other = findLookalike(party, [
-    ...payees().map(address => ({ address, name: knownName(address) })),
-    ...contacts(),
-  ]);
+  const others = [...payees().map(address => ({ address, name: knownName(address) })), ...contacts()];
+  const other = findLookalike(
+    party,
+    others.filter(({ address }) => !known.includes(address)),
+  );
   if (!other) return "";
   return t("“{name}” looks like “{other}”, which is another account.", {
     name: party.name ?? party.address,

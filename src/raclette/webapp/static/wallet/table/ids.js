@@ -1,5 +1,5 @@
-// The ids of a table's rows, and their *marks*: the extra entropy of a payment's signature (RFC 6979, section 3.6).
-// Marks are in chains, so all bytes here must stay those of `wallet/table_payments.py` and `wallet/account_past.py`.
+// The ids of tables and rows, and their *marks*: the extra entropy of a payment's signature (RFC 6979, section 3.6).
+// Marks are in chains, so all bytes here must stay those of `wallet/payment_ids.py`, which explains them.
 import { sha256 } from "@noble/hashes/sha2.js";
 import { fromHex, toHex, utf8 } from "../../lib/bytes.js";
 
@@ -21,11 +21,25 @@ export const normalId = text =>
     .trim()
     .normalize("NFC");
 
+/** @param {string} name */
+export const rowId = name => `payment id 0 ${name}`;
+/** @param {string} name */
+export const tableId = name => `table id ${name}`;
+/**
+ * Return the id that release 0.27 gave one of a table's rows to an address.
+ * @type {(name: string, address: string, ordinal: number) => string}
+ */
+export const oldRowId = (name, address, ordinal) => rowId(`${name} ${address.slice(2).toLowerCase()} ${ordinal}`);
+/**
+ * Return the name that the user has given an id; empty for that of a round.
+ * @param {string} id
+ */
+export const nameIn = id => id.replace(/^(table id table [0-9a-f]{64} round \d+$|table id |payment id \d+ )/, "");
 /** @param {string} id */
-export const markOf = id => sha256(utf8(`raclette payment id 0 ${id}`));
+export const markOf = id => sha256(utf8(`raclette ${id}`));
 
 /**
- * Quote a text as Python's `repr` does.
+ * Quote a text as Python's `repr` does, for the digests of release 0.27.
  * @param {string} text
  * @param {RegExp} unprintable
  */
@@ -45,39 +59,54 @@ function pythonQuoted(text, unprintable) {
 /** @type {<T>(a: T, b: T) => number} */
 const compare = (a, b) => Number(a > b) - Number(a < b);
 
-/**
- * Sort as Python sorts tuples of address, amount and message. UTF-8 has the order of the code points.
- * @param {Payment[]} payments
- */
-const sorted = payments =>
-  [...payments].sort(
-    (a, b) =>
-      compare(a.address.toLowerCase(), b.address.toLowerCase()) ||
-      compare(a.value, b.value) ||
-      compare(toHex(utf8(a.message)), toHex(utf8(b.message))),
-  );
+/** @param {string} text */
+const inHex = text => toHex(utf8(text)).slice(2);
 
 /**
- * Return the digest that identifies a table without ids, whatever the order of its rows.
- * @param {Payment[]} payments
+ * Compare rows as the command does for its order of sending. UTF-8 has the order of the code points.
+ * @type {(a: Payment & {id?: string}, b: Payment & {id?: string}) => number}
  */
-export function digestOf(payments) {
-  const tuples = sorted(payments).map(({ address, value, message }) => {
-    const bytes = pythonQuoted(String.fromCharCode(...fromHex(address)), /[^ -~]/);
-    return `(b${bytes}, ${value}, ${pythonQuoted(message, /[\p{C}\p{Z}]/u)})`;
-  });
-  return toHex(sha256(utf8(`[${tuples.join(", ")}]`))).slice(2);
-}
+export const compareRows = (a, b) =>
+  compare(inHex(a.id ?? ""), inHex(b.id ?? "")) ||
+  compare(a.address.toLowerCase(), b.address.toLowerCase()) ||
+  compare(a.value, b.value) ||
+  compare(inHex(a.message), inHex(b.message));
 
-/**
- * Return the id of each payment under the id of its table.
- * @param {Payment[]} payments
- * @param {string} tableId
- */
-export function idsUnder(payments, tableId) {
-  const ordered = sorted(payments);
-  return payments.map(payment => {
-    const ordinal = ordered.indexOf(payment) - ordered.findIndex(other => other.address === payment.address) + 1;
-    return `${tableId} ${payment.address.slice(2).toLowerCase()} ${ordinal}`;
-  });
+/** The names of the rounds of a table without ids, whatever the order of its rows. */
+export class Rounds {
+  #prefix;
+  #oldPrefix;
+
+  /** @param {Payment[]} payments */
+  constructor(payments) {
+    const sorted = payments.toSorted(compareRows);
+    const lines = sorted.map(one => `${one.address.slice(2).toLowerCase()} ${one.value} ${inHex(one.message)}\n`);
+    const tuples = sorted.map(({ address, value, message }) => {
+      const bytes = pythonQuoted(String.fromCharCode(...fromHex(address)), /[^ -~]/);
+      return `(b${bytes}, ${value}, ${pythonQuoted(message, /[\p{C}\p{Z}]/u)})`;
+    });
+    /** @param {string} text */
+    const prefixOf = text => `table ${toHex(sha256(utf8(text))).slice(2)} round `;
+    this.#prefix = prefixOf(lines.join(""));
+    this.#oldPrefix = prefixOf(`[${tuples.join(", ")}]`);
+  }
+
+  /** @param {number} round */
+  name(round) {
+    return this.#prefix + round;
+  }
+
+  /** @param {number} round */
+  oldName(round) {
+    return this.#oldPrefix + round;
+  }
+
+  /**
+   * Return the number of the round with this id; 0 for any other id.
+   * @param {string} id
+   */
+  numberIn(id) {
+    const start = tableId(this.#prefix);
+    return id.startsWith(start) ? Number(id.slice(start.length)) : 0;
+  }
 }

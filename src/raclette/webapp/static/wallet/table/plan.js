@@ -1,26 +1,37 @@
 // The payment of a table, such that repeating it pays exactly the missing rows, as `raclette send --table` does.
-//
-// Each row is signed with the mark of its id (`ids.js`). A table without ids takes them from its digest and from the
-// number of its *round*, which counts how often it has been paid.
 import { shortAddress } from "../../lib/bytes.js";
-import { coins } from "../../lib/local-amounts.js";
-import * as storage from "../../lib/storage.js";
+import { REASONS } from "../../lib/refusals.js";
+import { Unreachable } from "../../lib/rpc.js";
 import { dateTime, t } from "../../lib/texts.js";
 import { findRecipient, remember } from "../contacts.js";
 import { preparePayment } from "../pay.js";
 import { learnName, session, submit } from "../session.js";
-import { digestOf, idsUnder, markOf } from "./ids.js";
+import { dropTable } from "../unfinished-tables.js";
+import { compareRows, markOf, Rounds, rowId, tableId } from "./ids.js";
+import { keepProgress, keepRows, keyOfTable } from "./kept.js";
+import { changeLog, countFor } from "./log.js";
 import { Past } from "./past.js";
+import { reconcile } from "./reconcile.js";
 
 /**
- * @import {Item} from "../history.js"
  * @import {Outgoing} from "../../lib/outbox.js"
+ * @import {Table} from "./kept.js"
+ * @import {Earlier} from "./past.js"
  * @import {Recipient, Row} from "./rows.js"
- * @typedef {Row & Recipient & {fee: bigint, paidBy?: {hash: string, time?: number}, equal?: Item}} Part
- *   A row with its account. `equal` is an earlier payment that lacks the row's mark, but may have paid it.
+ * @typedef {object} Progress
+ * @property {string} markedAs The id under which the row is signed.
+ * @property {bigint} fee
+ * @property {{hash: string, time?: number}} [paidBy]
+ * @property {Earlier} [earlier] The payment that has paid the row, or may have.
+ * @property {"doubtful" | "taken"} [doubt] Until the user has answered.
+ * @typedef {Row & Recipient & Progress} Part
  * @typedef {object} Plan
+ * @property {Table} table
  * @property {Part[]} parts
+ * @property {Earlier[]} payments
+ * @property {string} key That of the table while it is unfinished.
  * @property {number | null} round Null if the user has given the ids.
+ * @property {number} height The block of the account's last payment before the plan.
  * @property {number} nonce That of the next payment. Any other shows that the search is outdated.
  * @property {string} genesisHash
  * @property {boolean} isWhole Whether the search has covered all transactions of the account.
@@ -34,13 +45,7 @@ export const referenceOf = ({ hash, time }) =>
   t("{time} · reference {hash}", { time: dateTime(time ?? session.chain.time), hash: shortAddress(hash) });
 
 /**
- * The key of this browser's last payment of an amount to an account under an id that the user gave.
- * @param {Part} part
- */
-const lastPaymentKey = ({ address, value }) => `table/${session.key.address}/${address}/${value}`;
-
-/**
- * Run a check on each row, whose error becomes the row's problem.
+ * Run a check on each row, whose error becomes the row's problem. Throws without a connection.
  * @template {Row} T
  * @param {T[]} rows
  * @param {(row: T) => Promise<void>} check
@@ -49,6 +54,7 @@ async function checkEach(rows, check) {
   /** @param {T} row */
   const checked = row =>
     check(row).catch(error => {
+      if (error instanceof Unreachable) throw error;
       row.problem ??= error.message;
     });
   for (let start = 0; start < rows.length; start += ROWS_AT_ONCE)
@@ -58,93 +64,142 @@ async function checkEach(rows, check) {
 /**
  * Return what the chain has paid of a table, or null if a row has a problem. Throws if the chain cannot be searched.
  * The rows gain their problems.
- * @param {Row[]} rows
- * @param {string} tableId Empty if the user has given none.
+ * @param {Table} table
  * @param {number} [repeatedRound] A finished round that the user wants to pay again.
  * @returns {Promise<Plan | null>}
  */
-export async function planTable(rows, tableId, repeatedRound) {
+export async function planTable(table, repeatedRound) {
+  const { rows, name } = table;
   /** @type {Part[]} */
   const parts = [];
   await checkEach(rows, async row => {
     const recipient = await findRecipient(row.receiver);
     if (recipient.address === session.key.address) throw new Error(t("This is your own account. Delete the row."));
     learnName(recipient);
-    parts.push(Object.assign(row, recipient, { fee: 0n }));
+    parts.push(Object.assign(row, recipient, { markedAs: rowId(row.id), fee: 0n }));
   });
   if (rows.some(row => row.problem)) return null;
+  parts.sort(compareRows);
+  const past = await Past.read(parts.map(part => part.address));
+  let round = null;
+  if (rows[0].id) judge(past, parts, "rows");
+  else if (name) judgeUnder(past, parts, "table", name, name);
+  else round = judgeRound(past, parts, repeatedRound);
   parts.sort((a, b) => a.line - b.line);
-  const past = await Past.read(parts);
-  const hasIds = Boolean(tableId || rows[0].id);
-  if (hasIds) await searchIds(past, parts, rows[0].id ? parts.map(part => part.id) : idsUnder(parts, tableId));
-  const round = hasIds ? null : await searchRounds(past, parts, repeatedRound);
-  // Signing a draft checks all that a single payment's preview checks.
-  await checkEach(missingParts(parts), async part => {
+  const { height, nonce, isWhole } = past;
+  const key = keyOfTable(parts.map(part => part.markedAs));
+  const { genesisHash } = session.chain;
+  return { table, parts, payments: past.payments(), key, round, height, nonce, genesisHash, isWhole };
+}
+
+/**
+ * Sign a draft of each missing row, which checks all that a single payment's preview checks. Return whether all pass.
+ * @param {Plan} plan
+ */
+export async function checkMissing({ parts }) {
+  const missing = missingParts(parts);
+  if (missing.length && session.member?.status === "suspended") throw new Error(REASONS["not-permitted"]);
+  await checkEach(missing, async part => {
     part.fee = BigInt((await preparePayment(part, part.value, part.message)).fee);
   });
-  if (rows.some(row => row.problem)) return null;
-  return { parts, round, nonce: past.nonce, genesisHash: session.chain.genesisHash, isWhole: past.isWhole };
+  return !parts.some(part => part.problem);
 }
 
 /** @param {Part[]} parts */
 export const missingParts = parts => parts.filter(part => !part.paidBy);
 
-/** @type {(past: Past, part: Part) => Item[]} */
-const equalPayments = (past, { address, value }) => past.paymentsTo(address).filter(item => item.amount === -value);
-
 /**
- * Give the parts the user's ids, and find their payments.
- * @type {(past: Past, parts: Part[], ids: string[]) => Promise<void>}
+ * Give each part its verdict.
+ * @type {(past: Past, parts: Part[], ids: import("./reconcile.js").Ids) => void}
  */
-async function searchIds(past, parts, ids) {
-  for (const [index, part] of parts.entries()) {
-    const marked = await past.findMarked(past.paymentsTo(part.address), markOf(ids[index]));
-    Object.assign(part, { id: ids[index], paidBy: marked });
-    if (marked && marked.amount !== -part.value) {
-      const values = { amount: coins(-marked.amount), payment: referenceOf(marked) };
-      part.problem = t("This id has already paid {amount} to this account ({payment}).", values);
-    }
-  }
-  const explained = new Set(parts.map(part => part.paidBy));
-  for (const part of missingParts(parts)) {
-    const latest = equalPayments(past, part).find(item => !explained.has(item));
-    // What this browser has paid under another id was for something else, such as last month's wages.
-    if (latest?.hash !== storage.load(lastPaymentKey(part))) part.equal = latest;
+function judge(past, parts, ids) {
+  const rows = parts.map(({ address, value, markedAs }) => ({ payee: address, value, id: markedAs }));
+  if (ids === "rows") past.searchRows(rows);
+  const payments = past.payments();
+  const begun = Math.min(...rows.map(row => past.log.unfinished[row.id] ?? Infinity));
+  const begunAt = payments.filter(({ item }) => (item.block ?? 0) <= begun).length;
+  for (const [at, { state, payment }] of reconcile(rows, payments, ids, begunAt).entries()) {
+    const doubt = state === "doubtful" || state === "taken" ? state : undefined;
+    Object.assign(parts[at], { earlier: payment, paidBy: state === "paid" ? payment?.item : undefined, doubt });
   }
 }
 
+/** @type {(past: Past, parts: Part[], ids: "table" | "none", name: string, oldName: string) => void} */
+function judgeUnder(past, parts, ids, name, oldName) {
+  for (const part of parts) part.markedAs = tableId(name);
+  past.searchTable(name, oldName);
+  judge(past, parts, ids);
+}
+
 /**
- * Give the parts the ids of the last round that has begun, or else of the next one, and return its number.
- * @type {(past: Past, parts: Part[], repeatedRound?: number) => Promise<number>}
+ * Judge the parts in the last round that has begun, or in the next one, and return its number.
+ * @type {(past: Past, parts: Part[], repeatedRound?: number) => number}
  */
-async function searchRounds(past, parts, repeatedRound) {
-  const digest = digestOf(parts);
-  /** @param {number} round */
-  const idsIn = round => idsUnder(parts, `table ${digest} round ${round}`);
-  /** @type {Set<Item | undefined>} */
-  const explained = new Set();
-  /** @param {Part} part */
-  const unexplained = part => equalPayments(past, part).filter(item => !explained.has(item));
-  /** @type {(Item | undefined)[]} The payments of the last round that has begun, by part. */
-  let begun = [];
-  let round = 0;
-  for (; ; round++) {
-    const found = [];
-    for (const [index, id] of idsIn(round + 1).entries())
-      found.push(await past.findMarked(unexplained(parts[index]).reverse(), markOf(id))); // the oldest is likeliest
-    if (!found.some(Boolean)) break;
-    begun = found;
-    for (const item of found) explained.add(item);
-  }
-  const isNew = round === 0 || (round === repeatedRound && begun.every(Boolean));
-  const ids = idsIn(isNew ? round + 1 : round);
-  // The user who began that round has decided about the equal payments before it.
-  const firstBlock = round ? Math.min(...begun.flatMap(item => item?.block ?? [])) : 0;
-  for (const [index, part] of parts.entries()) {
-    Object.assign(part, { id: ids[index], paidBy: isNew ? undefined : begun[index] });
-    if (!part.paidBy) part.equal = unexplained(part).find(item => (item.block ?? 0) >= firstBlock);
-  }
-  return isNew ? round + 1 : round;
+function judgeRound(past, parts, repeatedRound) {
+  const rounds = new Rounds(parts);
+  const round = Math.max(past.lastRound(rounds), 1);
+  judgeUnder(past, parts, "none", rounds.name(round), rounds.oldName(round));
+  if (round !== repeatedRound || parts.some(part => !part.earlier)) return round;
+  const seen = new Set(parts.map(part => part.paidBy));
+  judgeUnder(past, parts, "none", rounds.name(round + 1), rounds.oldName(round + 1));
+  for (const part of parts) if (part.doubt && seen.has(part.earlier?.item)) answer(part, { isPaid: false });
+  return round + 1;
+}
+
+/**
+ * Take the user's word on whether a doubtful row's earlier payment was meant for it.
+ * @type {(part: Part, word: {isPaid: boolean}) => void}
+ */
+export function answer(part, { isPaid }) {
+  Object.assign(part, { doubt: undefined, paidBy: isPaid ? part.earlier?.item : undefined });
+}
+
+/**
+ * Log the table as unfinished, with the payments that count for it and the user's answers.
+ * @param {Plan} plan
+ */
+function logBegun({ parts, payments, height }) {
+  const counted = new Set(parts.flatMap(part => part.paidBy?.hash ?? []));
+  const repeated = missingParts(parts).filter(part => part.earlier);
+  const payees = new Set(repeated.map(part => part.address));
+  // Further payments of unfinished tables would raise the same doubt about those rows.
+  const further = payments.filter(one => one.origin === "unfinished" && payees.has(one.payee));
+  const dismissed = [...repeated.flatMap(part => part.earlier ?? []), ...further].map(one => one.item.hash);
+  return changeLog(log => {
+    for (const { markedAs, paidBy, earlier, value } of parts) {
+      log.unfinished[markedAs] ??= height;
+      if (!paidBy || earlier?.item !== paidBy || earlier.value !== value) continue;
+      log.ids[paidBy.hash] ??= earlier.ids;
+      countFor(log, paidBy.hash, markedAs);
+    }
+    log.dismissed = [...new Set([...log.dismissed, ...dismissed.filter(hash => !counted.has(hash))])];
+  });
+}
+
+/**
+ * Keep the table until it is finished or dropped.
+ * @param {Plan} plan
+ */
+export async function begin(plan) {
+  await logBegun(plan);
+  await keepRows(plan.key, plan.table);
+  noteProgress(plan);
+}
+
+/** @param {Plan} plan */
+const noteProgress = ({ key, table, parts }) =>
+  keepProgress(key, table.name, parts.length - missingParts(parts).length, parts.length);
+
+/**
+ * Note that the user sees the table paid, so that its payments raise no doubt under a new id.
+ * @param {Plan} plan
+ */
+export async function finish(plan) {
+  await logBegun(plan);
+  await changeLog(log => {
+    for (const { markedAs } of plan.parts) delete log.unfinished[markedAs];
+  });
+  dropTable(plan.key);
 }
 
 /**
@@ -152,7 +207,7 @@ async function searchRounds(past, parts, repeatedRound) {
  * @type {(plan: Plan, part: Part) => Promise<Outgoing>}
  */
 export async function preparePart(plan, part) {
-  const record = await preparePayment(part, part.value, part.message, markOf(part.id));
+  const record = await preparePayment(part, part.value, part.message, markOf(part.markedAs));
   if (record.nonce !== plan.nonce || record.genesisHash !== plan.genesisHash)
     throw new Error(t("This account has sent something else meanwhile, perhaps from another tab or device."));
   return record;
@@ -164,10 +219,11 @@ export async function preparePart(plan, part) {
  */
 export async function payPart(plan, part, record) {
   remember(part);
-  if (plan.round === null) storage.trySave(lastPaymentKey(part), record.hash);
+  await changeLog(log => countFor(log, record.hash, part.markedAs));
   const { block } = await submit(record);
   if (!block)
     throw new Error(t("This payment was cancelled, or waits for your decision on the wallet's first screen."));
   part.paidBy = { hash: record.hash, time: session.chain.time };
   plan.nonce++;
+  noteProgress(plan);
 }

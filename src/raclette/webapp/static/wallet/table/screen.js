@@ -4,20 +4,38 @@ import { shortAddress, utf8 } from "../../lib/bytes.js";
 import { banner, facts, field, form, minorForm, row } from "../../lib/components.js";
 import { fill, h, privately } from "../../lib/dom.js";
 import { coins, showPrice } from "../../lib/local-amounts.js";
+import * as storage from "../../lib/storage.js";
 import { t } from "../../lib/texts.js";
 import { KEYLESS } from "../pay.js";
 import { lookalikeWarning } from "../recipients.js";
-import { notify, session } from "../session.js";
-import { normalId } from "./ids.js";
-import { missingParts, payPart, planTable, preparePart, referenceOf } from "./plan.js";
+import { follow, notify, session } from "../session.js";
+import { dropTable } from "../unfinished-tables.js";
+import { compareRows, nameIn, normalId } from "./ids.js";
+import { keptTable, keyOfTable } from "./kept.js";
+import {
+  answer,
+  begin,
+  checkMissing,
+  finish,
+  missingParts,
+  payPart,
+  planTable,
+  preparePart,
+  referenceOf,
+} from "./plan.js";
 import { readRows } from "./rows.js";
 
 /**
+ * @import {Table} from "./kept.js"
  * @import {Part, Plan} from "./plan.js"
  * @import {Row, Unread} from "./rows.js"
  * @typedef {ReturnType<typeof import("../../lib/components.js").sheet>} Sheet
- * @typedef {{opened: Sheet, edit: () => void, check: (repeatedRound?: number) => Promise<void>}} Screen
- *   `edit` returns to the input, and `check` searches the chain again and shows the preview.
+ * @typedef {object} Screen
+ * @property {Sheet} opened
+ * @property {Table} table
+ * @property {Unread[]} unread
+ * @property {string} [replaces] The key of the unfinished table that it continues.
+ * @property {() => void} [edit] Returns to the input. A table that is continued has none.
  */
 
 const TITLE = t("Pay a table");
@@ -27,32 +45,22 @@ const sum = amounts => amounts.reduce((total, amount) => total + amount, 0n);
 /** @param {bigint} wei */
 const money = wei => coins(wei, showPrice(wei));
 /** @param {Screen} screen */
-const editButton = screen => h("button.link", { type: "button", onclick: screen.edit }, t("Edit"));
+const editButton = screen => screen.edit && h("button.link", { type: "button", onclick: screen.edit }, t("Edit"));
 
 /**
  * Show the input in an open sheet.
  * @param {Sheet} opened
  * @param {string} pasted
+ * @param {string} name The id of the table.
  */
-export function showTable(opened, pasted) {
+export function showTable(opened, pasted, name = "") {
   /** @type {import("../../lib/components.js").Submit} */
   async function next({ cells, file, id }) {
     if (file.name && cells.trim()) throw new Error(t("Give either pasted rows or a file, not both."));
     if (file.size > FILE_BYTES_MAX) throw new Error(t("This file is too large for a table of payments."));
-    const bytes = file.name ? new Uint8Array(await file.arrayBuffer()) : utf8(cells);
-    /** @type {Screen} */
-    const screen = {
-      opened,
-      edit,
-      async check(repeatedRound) {
-        const { rows, unread } = await readRows(bytes);
-        if (rows[0].id && id.trim()) throw new Error(t("The rows have ids of their own. Leave the table's id empty."));
-        const plan = await planTable(rows, normalId(id), repeatedRound);
-        if (plan) showPlan(screen, plan, unread);
-        else showProblems(screen, rows);
-      },
-    };
-    await screen.check();
+    const { rows, unread } = await readRows(file.name ? await bytesOf(file) : utf8(cells));
+    if (rows[0].id && id.trim()) throw new Error(t("The rows have ids of their own. Leave the table's id empty."));
+    await check({ opened, edit, table: { rows, name: normalId(id) }, unread });
   }
 
   const entry = form(
@@ -68,7 +76,7 @@ export function showTable(opened, pasted) {
     field(t("Or a file (CSV or .xlsx)"), { name: "file", type: "file" }),
     field(
       t("Id of the table"),
-      { name: "id", placeholder: t("Optional") },
+      { name: "id", value: name, placeholder: t("Optional") },
       t("Such as wages-may. Under a new id, the same rows are paid again."),
     ),
   );
@@ -79,6 +87,112 @@ export function showTable(opened, pasted) {
   });
   const edit = () => opened.show(TITLE, entry);
   edit();
+}
+
+/** @param {File} file */
+async function bytesOf(file) {
+  try {
+    return new Uint8Array(await file.arrayBuffer());
+  } catch {
+    throw new Error(t("The file has changed since you chose it, or cannot be read. Choose it again."));
+  }
+}
+
+/**
+ * Show the preview of an unfinished table, or the input if the browser has lost its rows.
+ * @param {Sheet} opened
+ * @param {string} key
+ */
+export async function continueTable(opened, key) {
+  const table = await keptTable(key);
+  if (!table) return showTable(opened, "", storage.load(key)?.name);
+  const resume = form(t("Check the table again"), () => check({ opened, table, unread: [], replaces: key }));
+  opened.show(TITLE, resume);
+  resume.requestSubmit();
+}
+
+/**
+ * Search the chain for the table's payments, and show the problems, the doubts or the preview.
+ * @type {(screen: Screen, repeatedRound?: number) => Promise<void>}
+ */
+async function check(screen, repeatedRound) {
+  const table = structuredClone(screen.table);
+  const plan = await planTable(table, repeatedRound);
+  if (plan) await showNext(screen, plan);
+  else showProblems(screen, table.rows);
+}
+
+/** @type {(screen: Screen, plan: Plan) => Promise<void>} */
+async function showNext(screen, plan) {
+  if (plan.parts.some(part => part.doubt)) return showDoubts(screen, plan);
+  if (!(await checkMissing(plan))) return showProblems(screen, plan.parts);
+  if (!missingParts(plan.parts).length) await end(screen, plan);
+  showPlan(screen, plan);
+}
+
+/**
+ * Drop the unfinished tables that this one continues under other ids or addresses.
+ * @type {(screen: Screen, plan: Plan) => void}
+ */
+function dropReplaced({ replaces }, { key, parts }) {
+  const skipped = parts.flatMap(part => (part.paidBy && part.earlier?.origin === "unfinished" ? part.earlier.ids : []));
+  for (const other of new Set([replaces, ...skipped.map(id => keyOfTable([id]))]))
+    if (other && other !== key) dropTable(other);
+}
+
+/** @type {(screen: Screen, plan: Plan) => Promise<void>} */
+async function end(screen, plan) {
+  await finish(plan);
+  dropReplaced(screen, plan);
+}
+
+/**
+ * List the rows that may be paid, each with its earlier payment, and ask about the ticked ones.
+ * @type {(screen: Screen, plan: Plan) => void}
+ */
+function showDoubts(screen, plan) {
+  const doubtful = plan.parts.filter(part => part.doubt);
+  const ticks = doubtful.map(() => /** @type {HTMLInputElement} */ (h("input", { type: "checkbox", checked: true })));
+  /** @param {boolean} isPaid */
+  function reply(isPaid) {
+    const ticked = doubtful.filter((_, at) => ticks[at].checked);
+    const taken = ticked.find(part => part.doubt === "taken");
+    if (taken && !isPaid)
+      throw new Error(
+        t("The id of row {line} has paid something else. To pay that row, give it a new id.", { line: taken.line }),
+      );
+    for (const part of ticked) answer(part, { isPaid });
+    return showNext(screen, plan);
+  }
+  const text = t(
+    "{count} row may be paid already. Your answer applies to the ticked rows.|{count} rows may be paid already. Your answer applies to the ticked rows.",
+    { count: doubtful.length },
+  );
+  screen.opened.show(
+    t("Preview"),
+    banner("bad", text),
+    doubtful.map((part, at) => h("label.choice", ticks[at], doubtText(part))),
+    form(t("They are paid: skip them"), () => reply(true)),
+    minorForm(t("That was for something else: pay them"), () => reply(false)),
+    editButton(screen),
+  );
+}
+
+/** @param {Part} part */
+function doubtText({ line, name, address, value, earlier }) {
+  if (!earlier) return "";
+  const id = nameIn(earlier.ids[0] ?? "");
+  const values = {
+    line,
+    name: privately(name ?? shortAddress(address)),
+    amount: showPrice(value),
+    paid: showPrice(earlier.value),
+    payment: referenceOf(earlier.item),
+    id: privately(id),
+  };
+  return id
+    ? t("Row {line}, {amount} to {name}: the id “{id}” has already paid {paid} ({payment}).", values)
+    : t("Row {line}, {amount} to {name}: you have already paid {paid} ({payment}).", values);
 }
 
 /**
@@ -124,13 +238,16 @@ function doubtsOf({ parts, isWhole }) {
       const text = warningOf(part);
       return text ? t("Row {line}: {row}", { line: part.line, row: text }) : [];
     });
+  const firstEqual = new Map(parts.toReversed().map(part => [`${part.address} ${part.value}`, part]));
   /** @param {Part} part */
-  const repeat = ({ equal, name, address }) =>
-    equal &&
-    t("You have already paid {name} the same amount ({payment}).", {
-      name: privately(name ?? shortAddress(address)),
-      payment: referenceOf(equal),
-    });
+  function repeat(part) {
+    const first = firstEqual.get(`${part.address} ${part.value}`);
+    // A row with another id or message is meant, and one of a begun table was confirmed before.
+    const isCopy = first && first !== part && !first.paidBy && !part.id && first.message === part.message;
+    return isCopy && t("Row {line} pays the same account the same amount.", { line: first.line });
+  }
+  // Rows that this table has paid were compared with the others when it was begun.
+  const begun = parts.filter(part => part.paidBy).map(part => part.address);
   /** @param {Part} part */
   const move = ({ name, former }) =>
     former &&
@@ -143,7 +260,7 @@ function doubtsOf({ parts, isWhole }) {
     { texts: warnings(repeat), consent: t("Pay a second time") },
     { texts: gap, consent: t("I have checked that these rows are not paid") },
     { texts: warnings(move), consent: t("I have checked the new address") },
-    { texts: warnings(lookalikeWarning), consent: t("I have checked the spelling") },
+    { texts: warnings(part => lookalikeWarning(part, begun)), consent: t("I have checked the spelling") },
     { texts: warnings(loss), consent: t("Send them anyway") },
   ].filter(doubt => doubt.texts.length);
 }
@@ -168,8 +285,8 @@ function doubtOfColumn({ title: column, samples, hasAddresses }) {
   return { texts, consent: t("Ignore column {column}", { column }) };
 }
 
-/** @type {(screen: Screen, plan: Plan, unread: Unread[]) => void} */
-function showPlan(screen, plan, unread) {
+/** @type {(screen: Screen, plan: Plan) => void} */
+function showPlan(screen, plan) {
   const { parts, round } = plan;
   const missing = missingParts(parts);
   const [total, due] = [parts, missing].map(list => sum(list.map(part => part.value)));
@@ -189,14 +306,19 @@ function showPlan(screen, plan, unread) {
   /** @param {unknown[]} content */
   const show = (...content) => screen.opened.show(t("Preview"), content, editButton(screen));
   if (!missing.length) {
-    const again = round !== null && minorForm(t("Pay the whole table again"), () => screen.check(round));
+    const withoutIds = { name: "", rows: screen.table.rows.map(one => ({ ...one, id: "" })) };
+    const again =
+      round !== null
+        ? minorForm(t("Pay the whole table again"), () => check(screen, round))
+        : parts[0].id &&
+          minorForm(t("Check it without the column of ids"), () => check({ ...screen, table: withoutIds }));
     return show(banner("good", t("This table is already paid.")), overview, again);
   }
   if (due + fee > balance) {
     const values = { cost: money(due + fee), balance: money(balance) };
     return show(banner("bad", t("This needs {cost}, with any fee, but you have {balance}.", values)), overview);
   }
-  const doubts = [...unread.map(doubtOfColumn), ...doubtsOf(plan)];
+  const doubts = [...screen.unread.map(doubtOfColumn), ...doubtsOf(plan)];
   const ticks = doubts.map(({ texts, consent }, index) => [
     texts.map(text => banner("bad", text)),
     h("label.choice", h("input", { type: "checkbox", name: index }), consent),
@@ -223,13 +345,15 @@ async function pay(screen, plan) {
   const list = h(".rows", [...slots.values()]);
   const status = h("p", { role: "status" });
   const bar = h("progress", { max: parts.length, "aria-label": TITLE });
-  const advice = t(
-    "Keep this sheet open. If it is interrupted, give the same table again: only the missing rows are paid.",
-  );
-  opened.show(t("Sending"), status, bar, h("small", advice), list);
+  const advice = t("Keep this sheet open. If it is interrupted, the wallet offers to continue the table.");
+  const outage = h("div");
+  opened.show(t("Sending"), outage, status, bar, h("small", advice), list);
+  follow(opened, () => fill(outage, session.outage && banner("bad", session.outage)));
+  await begin(plan);
+  dropReplaced(screen, plan);
   let problem = "";
   // In the command's order: payers that run at once must give a row the same nonce, however their tables are sorted.
-  for (const part of missingParts(parts).sort((a, b) => (a.id < b.id ? -1 : 1))) {
+  for (const part of missingParts(parts).sort(compareRows)) {
     fill(status, counted());
     bar.value = paid();
     fill(slots.get(part), rowElement(part, t("Sending…")));
@@ -245,11 +369,12 @@ async function pay(screen, plan) {
     fill(slots.get(part), rowElement(part));
   }
   if (paid() === parts.length) {
+    await end(screen, plan);
     const done = h("button.primary", { onclick: opened.close }, t("Done"));
     return opened.show(t("Paid"), banner("good", counted()), list, done);
   }
   const outcome = `${counted()} ${problem}`;
-  if (!opened.dialog.open) return notify(`${TITLE}: ${outcome}`);
-  const resume = form(t("Check the table again"), () => screen.check());
+  if (!opened.dialog.open) return problem ? notify(`${TITLE}: ${outcome}`) : session.onChange();
+  const resume = form(t("Check the table again"), () => check({ ...screen, replaces: plan.key }));
   opened.show(t("Not completed"), h("p.problem", { role: "alert" }, outcome), resume, list);
 }

@@ -1,0 +1,47 @@
+// What this browser knows of an account's tables, as `wallet/signing_log.py` does for the command. If the browser loses
+// it, the payments count as another wallet's, so the page only asks more.
+import * as cache from "../../lib/cache.js";
+import * as storage from "../../lib/storage.js";
+import { session } from "../session.js";
+import { logKey } from "../unfinished-tables.js";
+
+/**
+ * @import {Item} from "../history.js"
+ * @typedef {object} Log
+ * @property {Record<string, string[]>} ids Those for which a payment counts, by its hash, the latest last.
+ * @property {string[]} dismissed The hashes of payments that were for something else.
+ * @property {Record<string, number>} unfinished By id, the chain's height before its table was begun.
+ */
+
+const keyOfLog = () => logKey(session.key.address);
+/** @type {() => Log} */
+const emptyLog = () => ({ ids: {}, dismissed: [], unfinished: {} });
+
+/** @returns {Promise<Log>} */
+export const readLog = async () => (await cache.load(keyOfLog())) ?? emptyLog();
+
+/** @param {(log: Log) => void} change */
+export const changeLog = change =>
+  cache.update(keyOfLog(), (log = emptyLog()) => {
+    change(log);
+    return log;
+  });
+
+/** @type {(log: Log, hash: string, id: string) => void} */
+export function countFor(log, hash, id) {
+  if (log.ids[hash]?.at(-1) !== id) log.ids[hash] = [...(log.ids[hash] ?? []), id];
+}
+
+/**
+ * @param {Log} log
+ * @param {Item} payment
+ * @param {string[]} ids
+ * @returns {import("./reconcile.js").Origin}
+ */
+export function originOf(log, { hash, peer, amount }, ids) {
+  if (log.dismissed.includes(hash)) return "dismissed";
+  if (Object.hasOwn(log.unfinished, ids.at(-1) ?? "")) return "unfinished";
+  // Release 0.27 stored the last payment of each amount to each account, if the user had given it an id.
+  const isOwn = hash in log.ids || storage.load(`table/${session.key.address}/${peer}/${-amount}`) === hash;
+  return isOwn ? "settled" : "foreign";
+}

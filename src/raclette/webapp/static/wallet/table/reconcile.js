@@ -1,0 +1,98 @@
+// The decision whether a row was paid. It equals `wallet/reconciliation.py`, which explains the terms.
+
+/**
+ * @typedef {"single" | "rows" | "table" | "none"} Ids
+ * @typedef {"settled" | "unfinished" | "dismissed" | "foreign"} Origin
+ * @typedef {{payee: string, value: bigint, id: string}} Wanted
+ * @typedef {{payee: string, value: bigint, ids: string[], origin: Origin}} Paid
+ */
+/**
+ * @template {Paid} P
+ * @typedef {{state: "paid" | "taken" | "doubtful" | "unpaid", payment?: P}} Verdict
+ */
+
+/**
+ * Group as `Map.groupBy` does, which the oldest supported browsers lack.
+ * @type {<T>(values: Iterable<T>, keyOf: (value: T) => string) => Map<string, T[]>}
+ */
+export function grouped(values, keyOf) {
+  const groups = new Map();
+  for (const value of values) {
+    if (!groups.has(keyOf(value))) groups.set(keyOf(value), []);
+    groups.get(keyOf(value)).push(value);
+  }
+  return groups;
+}
+
+/** @param {Wanted | Paid} one */
+const purposeOf = ({ payee, value }) => `${payee} ${value}`;
+
+/**
+ * Return each row's verdict. Each payment pays at most one row.
+ * @template {Paid} P
+ * @param {Wanted[]} rows
+ * @param {P[]} payments The oldest first.
+ * @param {Ids} ids
+ * @param {number} [begunAt] The number of payments before the table, if this browser has it as unfinished.
+ * @returns {Verdict<P>[]}
+ */
+export function reconcile(rows, payments, ids, begunAt = payments.length) {
+  const verdicts = matchById(rows, payments);
+  const used = () => new Set(verdicts.map(verdict => verdict.payment));
+  /** @type {(state: Verdict<P>["state"], paymentFor: (row: Wanted) => P | undefined) => void} */
+  function judgeOpenRows(state, paymentFor) {
+    for (const [at, row] of rows.entries()) {
+      const payment = verdicts[at].payment ? undefined : paymentFor(row);
+      if (payment) verdicts[at] = { state, payment };
+    }
+  }
+
+  const explained = used();
+  if (ids === "single" || ids === "rows") {
+    const carriers = new Map(payments.toReversed().flatMap(payment => payment.ids.map(id => [id, payment])));
+    judgeOpenRows("taken", row => carriers.get(row.id));
+  }
+  const tableIds = new Set(rows.map(row => row.id));
+  /** @param {P} payment */
+  const carriesId = payment => payment.ids.some(id => tableIds.has(id));
+  const first = ids === "table" ? payments.findIndex(carriesId) : -1;
+  const start = ids === "none" ? 0 : Math.min(begunAt, first < 0 ? begunAt : first);
+  const unexplained = payments.filter(payment => !explained.has(payment));
+  const trusted = new Set(payments.slice(0, start).filter(payment => payment.origin === "settled"));
+  const equal = suspects(unexplained.toReversed(), trusted);
+  judgeOpenRows("doubtful", row => equal.get(purposeOf(row))?.shift());
+  if (ids !== "single") {
+    const listed = used();
+    const edited = unexplained
+      .filter(payment => !listed.has(payment) && payment.origin !== "dismissed")
+      .filter(payment => payment.origin === "unfinished" || carriesId(payment));
+    const byPayee = new Map(edited.map(payment => [payment.payee, payment]));
+    judgeOpenRows("doubtful", row => byPayee.get(row.payee));
+  }
+  return verdicts;
+}
+
+/** @type {<P extends Paid>(rows: Wanted[], payments: P[]) => Verdict<P>[]} */
+function matchById(rows, payments) {
+  /** @type {Verdict<(typeof payments)[number]>[]} */
+  const verdicts = rows.map(() => ({ state: "unpaid" }));
+  const unmatched = grouped(rows.keys(), at => `${purposeOf(rows[at])} ${rows[at].id}`);
+  for (const payment of payments) {
+    const waiting = payment.ids.map(id => unmatched.get(`${purposeOf(payment)} ${id}`));
+    const at = waiting.find(positions => positions?.length)?.shift();
+    if (at !== undefined) verdicts[at] = { state: "paid", payment };
+  }
+  return verdicts;
+}
+
+/** @type {<P extends Paid>(newestFirst: P[], trusted: Set<P>) => Map<string, P[]>} */
+function suspects(newestFirst, trusted) {
+  const cleared = new Set();
+  const found = newestFirst.filter(payment => {
+    if (payment.origin !== "dismissed" && !trusted.has(payment))
+      return payment.origin === "unfinished" || !cleared.has(purposeOf(payment));
+    cleared.add(purposeOf(payment));
+    return false;
+  });
+  return grouped(found, purposeOf);
+}
