@@ -6,6 +6,7 @@ import json
 import pytest
 from members import Member, Reader, network_up
 from page_proxy import proxy_to
+from test_page_refusals import recover
 from test_treasury_page import alice_of
 from treasury_walk import OPTIONS, check, follow, sign_in, visit
 from waiting import eventually
@@ -160,6 +161,24 @@ def test_unfinished_table_is_shown_after_a_reload_and_continued_with_one_button(
     payer.use("Pay 5.00", "Rows paid: 4 of 4", "Done")
     assert received() == [500, 200, 300]
     assert "is not finished" not in payer.text()
+
+
+def test_table_and_request_count_the_keys_before_a_recovery(network, tmp_path):
+    keystore, passphrase = alice_of(network)
+    table = tmp_path / "wages.csv"
+    table.write_text("sample-2,3\n")
+    network.run("send", "--table", table, "--id=may", "--from=bob", "--yes")
+    recover(network, "carol")
+    with Member(tmp_path / "old-phone") as bob:
+        sign_in(bob, network.page, keystore.replace("alice.json", "bob.json"), passphrase)
+        preview(bob, table.read_text(), "This table is already paid", table_id="may")
+    recover(network, "bob")
+    with Member(tmp_path / "new-phone") as bob:
+        sign_in(bob, network.page, keystore.replace("alice.json", "new-bob.json"), passphrase)
+        preview(bob, table.read_text(), "1 row may be paid already", table_id="may")
+        bob.press("Escape")
+        follow(bob, "#/pay/sample-2?amount=2.9&ref=0a1b")
+        bob.use("Preview", "You may have paid this request already: 3.00")
 
 
 def test_column_of_member_numbers_leaves_a_way_to_next_months_wages(payer, received):
