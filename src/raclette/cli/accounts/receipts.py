@@ -53,8 +53,8 @@ def receipt(
 ) -> None:
     """Write a file that proves a final transaction offline, or check one against a chain that the wallet trusts.
 
-    A valid receipt gives exit code 0, also if it proves that the transaction failed: read its status. An invalid one
-    gives 1, and a transaction that is not final within 30 seconds gives 6.
+    A valid receipt gives exit code 0, or 5 if it proves that the transaction failed. An invalid one gives 1, and a
+    transaction that is not final within 30 seconds gives 6.
     """
     from raclette.wallet.proven_client import fetch_receipt
     from raclette.wallet.receipts import check_receipt, read_receipt, write_receipt
