@@ -67,9 +67,11 @@ def counting():
     count += 1
 class Box:
     def put(self, text): self.text = text
+SHARED = Box()
 
 class Tags(OwnLedger):
     name = "tags"
+    box = Box()
     @functools.cached_property
     def table(self): return [1]
     def helper(self, text): SEEN[text] = 1
@@ -83,7 +85,7 @@ make_ledger = Tags
 CACHING = ["cached(text)", "wrapped(text)", "by_default(text)", "counting()", "self.table", "self.helper(text)"]
 CACHING += ["self.last = text", "SEEN.update({text: 1})", "Tags.last = text"]
 CACHING += ["by_keyword(text)", "SEEN.pop(text)", "type(self).last = text", "setattr(self, 'last', text)"]
-CACHING += ["next(NUMBERS)", "seen = SEEN; seen[text] = 1"]
+CACHING += ["next(NUMBERS)", "seen = SEEN; seen[text] = 1", "SHARED.put(text)", "self.box.put(text)"]
 PURE = ["book[who] = list(set(text))", "words = []; words.append(plain(text))", "Box().put(LIMITS.get(text))"]
 PURE += ["operator.add(1, 2)", "book.get(who, []).append(text)", "x = [y for y in text]; x[0] = 1"]
 PURE += ["self.update(book, text)", "EXACT.add(1, 2)", "shifted(1)", "seen = dict(SEEN); seen.pop(text)"]

@@ -7,7 +7,7 @@ validator would then reject the others' blocks, which no short rehearsal shows.
 import ast
 import sys
 from collections import Counter, defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from decimal import Context
 from functools import cached_property
 from typing import NamedTuple
@@ -25,7 +25,7 @@ _CHANGERS = frozenset(("delattr", "next", "setattr"))
 class _Function(NamedTuple):
     source: Source
     tree: ast.FunctionDef
-    is_of_ledger: bool  # a method of the ledger, whose `self` outlives an action
+    class_name: str  # empty unless it is a method
 
 
 def kept_value(ledger: str) -> str:
@@ -33,24 +33,35 @@ def kept_value(ledger: str) -> str:
     module = module_of(ledger)
     if module is None or not counts_steps(ledger):
         return ""
-    classes = {one.__name__ for one in module.make_ledger.__mro__}
     by_name: defaultdict[str, list[_Function]] = defaultdict(list)
     for source in sources_of(module):
         if source.path.suffix == ".py":
             for scope in ast.walk(ast.parse(source.path.read_bytes())):
                 for node in scope.body if isinstance(scope, ast.Module | ast.ClassDef) else ():
                     if isinstance(node, ast.FunctionDef):
-                        by_name[node.name].append(_Function(source, node, getattr(scope, "name", "") in classes))
+                        by_name[node.name].append(_Function(source, node, getattr(scope, "name", "")))
     reached = [name for name in by_name if name.startswith("do_")]
     for name in reached:  # grows meanwhile
         for function in by_name[name]:
-            for line, what in _caches_in(function, module.make_ledger):
-                return (
-                    f"{function.source.name}, line {line}: an action keeps values in {what}, so a restarted node could "
-                    "reject the others' blocks; compute them each time, or store them in `book`"
-                )
             reached += sorted((_names_in(function.tree) & by_name.keys()).difference(reached))
+    functions = [function for name in reached for function in by_name[name]]
+    lasting = _lasting_classes(functions, module.make_ledger)
+    for function in functions:
+        for line, what in _caches_in(function, module.make_ledger, is_self_lasting=function.class_name in lasting):
+            return (
+                f"{function.source.name}, line {line}: an action keeps values in {what}, so a restarted node could "
+                "reject the others' blocks; compute them each time, or store them in `book`"
+            )
     return ""
+
+
+def _lasting_classes(functions: Sequence[_Function], ledger: type) -> set[str]:
+    """Return the classes whose `self` outlives an action: the ledger's, and those of objects that the functions name."""
+    classes = {ledger}
+    for function in functions:
+        variables = vars(sys.modules.get(function.source.module, ast))
+        classes |= {type(variables.get(name, getattr(ledger, name, None))) for name in _names_in(function.tree)}
+    return {base.__name__ for one in classes for base in one.__mro__}
 
 
 def _names_in(tree: ast.AST) -> set[str]:
@@ -61,7 +72,7 @@ def _name_of(node: ast.AST) -> str:
     return node.id if isinstance(node, ast.Name) else node.attr if isinstance(node, ast.Attribute) else ""
 
 
-def _caches_in(function: _Function, methods: type) -> Iterator[tuple[int, str]]:
+def _caches_in(function: _Function, methods: type, *, is_self_lasting: bool) -> Iterator[tuple[int, str]]:
     """Yield line and name of each memoised function that this one uses, and of each lasting value that it changes."""
     tree, variables = function.tree, vars(sys.modules.get(function.source.module, ast))
     nodes = list(ast.walk(tree))
@@ -78,7 +89,7 @@ def _caches_in(function: _Function, methods: type) -> Iterator[tuple[int, str]]:
     aliases = (node for node in nodes if isinstance(node, ast.Assign) and isinstance(node.value, ast.Name))
     lasting = [_name_of(node.targets[0]) for node in aliases if _name_of(node.value) not in fresh]
     fresh -= {name for name in lasting if assigned[name] == 1}
-    if function.is_of_ledger:
+    if is_self_lasting:
         fresh.discard("self")
     for node in nodes:
         if not isinstance(node, ast.expr):
