@@ -56,7 +56,7 @@ def kept_value(ledger: str) -> str:
 
 
 def _lasting_classes(functions: Sequence[_Function], ledger: type) -> set[str]:
-    """Return the classes whose `self` outlives an action: the ledger's, and those of objects that the functions name."""
+    """Return the classes whose `self` outlives an action: the ledger's, and those of the objects that are named."""
     classes = {ledger}
     for function in functions:
         variables = vars(sys.modules.get(function.source.module, ast))

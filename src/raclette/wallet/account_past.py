@@ -41,7 +41,7 @@ class AccountPast:
     """
 
     def __init__(self, client: RpcClient, key: AccountKey, wallet: Path, chain: Request) -> None:
-        self._client, self._address, self._wallet, self._chain = client, key.address, wallet, chain
+        self._client, self._address, self.wallet, self.chain = client, key.address, wallet, chain
         self.log, self.marks = SigningLog(wallet, chain.genesis, key.address), MarkSearch(key, chain.chain_id)
         self.sent = AccountTransactions(client, key.address, chain.chain_id, self.log)
         self.status: dict[str, Any] = {}
@@ -82,8 +82,8 @@ class AccountPast:
         if self._of_former_keys is None:
             self._of_former_keys, sent = {}, self.sent
             while old := next(filter(None, map(claimed_by, sent.known.values())), None):
-                log = SigningLog(self._wallet, self._chain.genesis, old)
-                sent = AccountTransactions(self._client, old, self._chain.chain_id, log)
+                log = SigningLog(self.wallet, self.chain.genesis, old)
+                sent = AccountTransactions(self._client, old, self.chain.chain_id, log)
                 await sent.refresh(self.status, {})
                 self._former_keys.append(old)
                 self._of_former_keys |= {key: one for key, one in sent.known.items() if one.block is not None}
@@ -101,7 +101,7 @@ class AccountPast:
         fields = self.sent.decoded(sent).fields
         if fields is None:
             raise Refused("id-taken", f"the id {name_in(payment_id)} names another command. Nothing was sent now")
-        sender = fields.owner if isinstance(fields, Spend) else decode_authored(sent.raw, self._chain.chain_id).sender
+        sender = fields.owner if isinstance(fields, Spend) else decode_authored(sent.raw, self.chain.chain_id).sender
         self.found[sent["hash"]] = payment_id
         if sender == self._address:
             self._recorded[sent["hash"]] = sent
@@ -110,9 +110,9 @@ class AccountPast:
 
     def refuse_other_accounts(self, ids: Collection[str]) -> None:
         """Raise Refused if this wallet has paid a table under one of the ids from another person's account."""
-        for account in Wallet(self._wallet).accounts():
+        for account in Wallet(self.wallet).accounts():
             if account.address not in (self._address, *self._former_keys):
-                log = SigningLog(self._wallet, self._chain.genesis, account.address)
+                log = SigningLog(self.wallet, self.chain.genesis, account.address)
                 log.read()
                 if used := {log.ids[key] for key in log.rows - log.abandoned}.intersection(ids):
                     raise _used_by(account.address, min(used))
@@ -158,7 +158,7 @@ class AccountPast:
         if ids and ids[-1] in self.log.unfinished:
             return "unfinished"
         is_own = transaction_hash in self.log.hashes or reference in self.log.adopted
-        return "settled" if is_own or has_record_of(self._wallet, self._chain, transaction_hash) else "foreign"
+        return "settled" if is_own or has_record_of(self.wallet, self.chain, transaction_hash) else "foreign"
 
     def place_of(self, transaction_hash: str) -> str:
         """Describe where a transaction is, to follow the word "is"."""

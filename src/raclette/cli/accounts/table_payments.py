@@ -28,6 +28,7 @@ from raclette.primitives.keys import AccountKey, checksum_address, parse_address
 from raclette.primitives.spelling import id_key, quoted
 from raclette.store.table_files import read_table
 from raclette.wallet import operations
+from raclette.wallet.account_past import AccountPast
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
@@ -38,7 +39,8 @@ from raclette.wallet.reconciliation import Paid
 from raclette.wallet.rpc_errors import RpcError
 from raclette.wallet.send_records import RETRIES_S
 from raclette.wallet.sending import refuse_high_fee, request_of
-from raclette.wallet.table_payments import DONE, IN_DOUBT, Answers, Line, TablePayer
+from raclette.wallet.table_payments import TablePayer
+from raclette.wallet.table_plan import DONE, IN_DOUBT, Answers, Line, TablePlan
 from raclette.wallet.treasury import query_each
 
 
@@ -68,25 +70,27 @@ def pay_table(path: Path, sending: Sender, key: AccountKey, rpc: str, options: T
         capabilities = await operations.capabilities_for(client, "send")
         lines = await _resolve(client, wallet, path, reading.items, has_coins=OUTPUTS in capabilities)
         chain = await request_of(client, key.address, sending.command, ())
-        payer = TablePayer(client, key, wallet.folder, chain, lines, await price_at(client))
-        await payer.plan(name, Answers(sending.again, skipped))
+        plan = TablePlan(AccountPast(client, key, wallet.folder, chain), lines)
+        await plan.make(name, Answers(sending.again, skipped))
+        payer = TablePayer(client, key, plan, await price_at(client))
         if options.skip_doubtful != "all":
-            _refuse_skipping_unpaid(payer, skipped)
-        if not payer.was_paid and not payer.in_state(*IN_DOUBT):
+            _refuse_skipping_unpaid(plan, skipped)
+        if not plan.was_paid and not plan.in_state(*IN_DOUBT):
             if TREASURY in capabilities:
-                await _check_members(client, path, payer.in_state("not paid"))
-            await _confirm(client, key.address, payer, currency, sending.fee_max, options)
-            await _pay(client, payer, sending.fee_max)
-        _report(payer, currency, json=options.json)
-        if payer.in_state(*IN_DOUBT):
-            await _refuse_doubts(client, payer, currency, again=sending.again)
-        if payer.waits or not payer.is_done():
+                await _check_members(client, path, plan.in_state("not paid"))
+            refuse_high_fee(max(fees := payer.fees(), default=0), sending.fee_max)
+            await _confirm(client, key.address, plan, sum(fees), currency, options)
+            await _pay(client, plan, payer, sending.fee_max)
+        _report(plan, currency, json=options.json)
+        if plan.in_state(*IN_DOUBT):
+            await _refuse_doubts(client, plan, currency, sent=len(payer.sent), again=sending.again)
+        if payer.waits or not plan.is_done():
             reason = f"{payer.waits}; " if payer.waits else ""
             print_notes(
                 [f"The table is not finished: {reason}repeat the command later, which pays only the missing rows."]
             )
-            raise typer.Exit(REFUSED if payer.in_state("failed") else WAITS)
-        await _finish(client, payer)
+            raise typer.Exit(REFUSED if plan.in_state("failed") else WAITS)
+        await _finish(client, plan)
 
     at_node(rpc, work)
 
@@ -106,8 +110,8 @@ def _lines_in(option: str, last_line: int) -> Container[int]:
     return lines
 
 
-def _refuse_skipping_unpaid(payer: TablePayer, skipped: Container[int]) -> None:
-    if unpaid := [line.payment.line for line in payer.in_state("not paid") if line.payment.line in skipped]:
+def _refuse_skipping_unpaid(plan: TablePlan, skipped: Container[int]) -> None:
+    if unpaid := [line.payment.line for line in plan.in_state("not paid") if line.payment.line in skipped]:
         problem = f"--skip-doubtful names line {min(unpaid)}, which nothing has paid"
         raise ConfigError(f"{problem}. Nothing was sent; repeat the command without that option to see the doubts")
 
@@ -154,17 +158,16 @@ async def _check_members(client: RpcClient, path: Path, lines: Sequence[Line]) -
 
 
 async def _confirm(
-    client: RpcClient, account: bytes, payer: TablePayer, currency: Currency | None, fee_max: int, options: TableOptions
+    client: RpcClient, account: bytes, plan: TablePlan, fees: int, currency: Currency | None, options: TableOptions
 ) -> None:
     """Show all rows, the total and the balance, and ask. Raises Refused if the money does not suffice."""
-    missing, fees, show = payer.in_state("not paid"), payer.fees(), partial(show_money, currency=currency)
-    refuse_high_fee(max(fees, default=0), fee_max)
+    missing, show = plan.in_state("not paid"), partial(show_money, currency=currency)
     if not options.json:
-        _print_rows(payer, currency)
+        _print_rows(plan, currency)
     total = sum(line.payment.wei for line in missing)
     balance = int(await client.call("eth_getBalance", checksum_address(account), "pending"), 16)
-    sums = f"{len(missing):,} rows to pay: {show(total)}, and {show(sum(fees))} of fees; the balance is {show(balance)}"
-    if (lack := total + sum(fees) - balance) > 0:
+    sums = f"{len(missing):,} rows to pay: {show(total)}, and {show(fees)} of fees; the balance is {show(balance)}"
+    if (lack := total + fees - balance) > 0:
         raise Refused("insufficient-funds", f"{sums}, which lacks {show(lack)}. Nothing was sent")
     print_notes([f"{sums}."])
     if repeated := sum(line.earlier is not None for line in missing):
@@ -176,41 +179,41 @@ async def _confirm(
         prompts.confirm("Pay them?")
 
 
-async def _pay(client: RpcClient, payer: TablePayer, fee_max: int) -> None:
+async def _pay(client: RpcClient, plan: TablePlan, payer: TablePayer, fee_max: int) -> None:
     with progress_bar() as progress:
-        bar = progress.add_task("paying", total=len(payer.lines))
+        bar = progress.add_task("paying", total=len(plan.lines))
 
         def show_progress() -> None:
-            progress.update(bar, completed=len(payer.in_state(*DONE)))
+            progress.update(bar, completed=len(plan.in_state(*DONE)))
 
         try:
             await payer.pay(partial(wait_for_outcome, client), fee_max, show_progress)
         except BaseException:
             if payer.sent:
                 note_sent(payer.sent[-1:])
-                print_notes([f"{_counts(payer)}; repeat the command to pay the rest."])
+                print_notes([f"{_counts(plan)}; repeat the command to pay the rest."])
             raise
 
 
-async def _finish(client: RpcClient, payer: TablePayer) -> None:
+async def _finish(client: RpcClient, plan: TablePlan) -> None:
     """Note a paid table as reported. Raises Refused if this may be the next run of a regular job."""
     paid_at = time.time()
-    if payer.was_paid:
-        block = payer.last_block()
-        paid_at = payer.finished_at() or (await _times_of(client, [block])).get(block, 0)
+    if plan.was_paid:
+        block = plan.last_block()
+        paid_at = plan.finished_at() or (await _times_of(client, [block])).get(block, 0)
     with suppress(OSError):  # the next table then stops and asks
-        payer.note_reported(paid_at)
-    if payer.was_paid and not payer.has_ids and time.time() - paid_at > RETRIES_S:
+        plan.note_reported(paid_at)
+    if plan.was_paid and not plan.has_ids and time.time() - paid_at > RETRIES_S:
         raise Refused(
             "repeated-late",
-            f"this table was paid over {RETRIES_S // 3_600} hours ago, up to block {payer.last_block():,}. Nothing was "
+            f"this table was paid over {RETRIES_S // 3_600} hours ago, up to block {plan.last_block():,}. Nothing was "
             "sent now. If this command is a retry, nothing is left to do; to pay the table once more, add --again "
             "once, and give future tables an --id",
         )
-    if payer.was_paid:
-        again = "use a new --id" + " and --ignore-column id" * bool(payer.lines[0].payment.id)
+    if plan.was_paid:
+        again = "use a new --id" + " and --ignore-column id" * bool(plan.lines[0].payment.id)
         print_notes(
-            [f"Nothing was sent now. To pay the whole table once more, {again if payer.has_ids else 'add --again'}."]
+            [f"Nothing was sent now. To pay the whole table once more, {again if plan.has_ids else 'add --again'}."]
         )
 
 
@@ -222,10 +225,12 @@ async def _times_of(client: RpcClient, blocks: Sequence[int]) -> dict[int, int]:
     return {}
 
 
-async def _refuse_doubts(client: RpcClient, payer: TablePayer, currency: Currency | None, *, again: bool) -> NoReturn:
+async def _refuse_doubts(
+    client: RpcClient, plan: TablePlan, currency: Currency | None, *, sent: int, again: bool
+) -> NoReturn:
     """List each row in doubt with its earlier payment, and raise Refused with the possible answers."""
-    past, show = payer.past, partial(show_money, currency=currency)
-    doubts = [(line, line.earlier) for line in _in_order(payer.in_state(*IN_DOUBT)) if line.earlier is not None]
+    past, show = plan.past, partial(show_money, currency=currency)
+    doubts = [(line, line.earlier) for line in _in_order(plan.in_state(*IN_DOUBT)) if line.earlier is not None]
     block_of = {earlier.hash: past.transactions[earlier.hash].block for _, earlier in doubts}
     times = await _times_of(client, sorted(set(filter(None, block_of.values()))))
 
@@ -244,18 +249,18 @@ async def _refuse_doubts(client: RpcClient, payer: TablePayer, currency: Currenc
         )
 
     print_notes([described(*doubt) for doubt in doubts])
-    payer.note_listed()
-    sent = f"{len(payer.sent):,} transactions were sent before this was seen" if payer.sent else "Nothing was sent now"
+    plan.note_listed()
+    so_far = f"{sent:,} transactions were sent before this was seen" if sent else "Nothing was sent now"
     skip = "If the earlier payments were for these rows, add --skip-doubtful all, which pays only the other rows"
-    if taken := payer.in_state("id taken"):
+    if taken := plan.in_state("id taken"):
         problem = f"line {_in_order(taken)[0].payment.line}: its id has sent other contents"
-        raise Refused("id-taken", f"{problem}. {sent}. {skip}; to pay a listed row as well, give it a new id")
+        raise Refused("id-taken", f"{problem}. {so_far}. {skip}; to pay a listed row as well, give it a new id")
     repeat = "repeat the command with --again" if again else "add --again"
     raise Refused(
         "equal-payment",
-        f"{len(doubts):,} of the rows may be paid already, as listed above. {sent}. {skip}. If they were for something "
-        f"else, {repeat}, which pays the listed rows too. For a mixture, give --skip-doubtful the lines that are "
-        "paid, such as 4,9-12, together with --again",
+        f"{len(doubts):,} of the rows may be paid already, as listed above. {so_far}. {skip}. If they were for "
+        f"something else, {repeat}, which pays the listed rows too. For a mixture, give --skip-doubtful the lines that "
+        "are paid, such as 4,9-12, together with --again",
     )
 
 
@@ -263,35 +268,33 @@ def _in_order(lines: Sequence[Line]) -> list[Line]:
     return sorted(lines, key=lambda line: line.payment.line)
 
 
-def _counts(payer: TablePayer) -> str:
-    states = Counter(line.state for line in _in_order(payer.lines))
+def _counts(plan: TablePlan) -> str:
+    states = Counter(line.state for line in _in_order(plan.lines))
     return ", ".join(f"{count:,} {state}" for state, count in states.items())
 
 
-def _block_of(payer: TablePayer, line: Line) -> int | None:
-    return (
-        None if line.earlier is None or line.state == "not paid" else payer.past.transactions[line.earlier.hash].block
-    )
+def _block_of(plan: TablePlan, line: Line) -> int | None:
+    return None if line.earlier is None or line.state == "not paid" else plan.past.transactions[line.earlier.hash].block
 
 
-def _print_rows(payer: TablePayer, currency: Currency | None) -> None:
+def _print_rows(plan: TablePlan, currency: Currency | None) -> None:
     def cells(line: Line) -> tuple[object, ...]:
         payment = line.payment
         texts = line.to.name, show_money(payment.wei, currency), payment.message, payment.id
-        return payment.line, *texts, line.state, _block_of(payer, line)
+        return payment.line, *texts, line.state, _block_of(plan, line)
 
     columns = ("line", "receiver", "amount", "message", "id", "state", "block")
-    print_rows(columns, list(map(cells, _in_order(payer.lines))), numbers=("line", "amount", "block"))
+    print_rows(columns, list(map(cells, _in_order(plan.lines))), numbers=("line", "amount", "block"))
 
 
-def _report(payer: TablePayer, currency: Currency | None, *, json: bool) -> None:
+def _report(plan: TablePlan, currency: Currency | None, *, json: bool) -> None:
     def described(line: Line) -> dict[str, Any]:
         row = {"line": line.payment.line, "to": checksum_address(line.to.address), "amount": str(line.payment.wei)}
         earlier = None if line.state == "not paid" else line.earlier
-        return row | {"state": line.state, "hash": earlier and earlier.hash, "block": _block_of(payer, line)}
+        return row | {"state": line.state, "hash": earlier and earlier.hash, "block": _block_of(plan, line)}
 
     if json:
-        print_json(list(map(described, _in_order(payer.lines))))
+        print_json(list(map(described, _in_order(plan.lines))))
     else:
-        _print_rows(payer, currency)
-        console.print(f"{_counts(payer)}.", markup=False)
+        _print_rows(plan, currency)
+        console.print(f"{_counts(plan)}.", markup=False)

@@ -1,0 +1,265 @@
+"""The state of each row of a table: `reconciliation` applied to the account's past, and the user's answers."""
+
+from collections.abc import Container, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Literal, NamedTuple
+
+from raclette.primitives.errors import Refused
+from raclette.wallet.account_past import AccountPast
+from raclette.wallet.account_transactions import Earlier
+from raclette.wallet.names import Recipient
+from raclette.wallet.payment_ids import (
+    Rounds,
+    command_id,
+    name_in,
+    table_id,
+    table_of_old_row,
+)
+from raclette.wallet.payment_tables import Payment
+from raclette.wallet.reconciliation import Ids, Paid, Purpose, Row, reconcile
+from raclette.wallet.send_records import stored_ids, transactions_in
+
+type LineState = Literal["not paid", "doubtful", "id taken", "skipped", "pending", "failed", "paid", "paid before"]
+IN_DOUBT: tuple[LineState, ...] = ("doubtful", "id taken")
+DONE: tuple[LineState, ...] = ("paid", "paid before", "skipped")
+
+
+@dataclass
+class Line:
+    """A row of the table, with the account that it pays. `earlier` is the payment that explains its state."""
+
+    payment: Payment
+    to: Recipient
+    state: LineState = "not paid"
+    earlier: Paid | None = None
+
+
+class Answers(NamedTuple):
+    """The user's word on doubtful rows: those in the `skipped` lines are paid, and with `again` no others are."""
+
+    again: bool = False
+    skipped: Container[int] = ()
+
+
+class TablePlan:
+    """What one account has paid of a table. Call `make` first, and `note_reported` once the user has seen it paid."""
+
+    def __init__(self, past: AccountPast, lines: Sequence[Line]) -> None:
+        self.past, self._log = past, past.log
+        # Wallets that pay at once must give a row the same nonce, however their tables are sorted.
+        self.lines = sorted(
+            lines, key=lambda one: (one.payment.id, one.to.address, one.payment.wei, one.payment.message)
+        )
+        self.was_paid = False  # whether `make` has found nothing left to pay or to answer
+        self._kind: Ids = "rows"
+        self._name = self._old_name = ""  # of a table whose rows have no ids of their own
+        self._is_next_round = False  # whether `again` repeats a finished table without ids
+        self._planned_height = 0  # of the account's last transaction before `make`
+        self.rows: list[Row] = []
+        self._payments: list[Paid] = []
+        self._searched: set[str] = set()  # the transactions whose marks are tested
+        self.awaited: set[str] = set()  # those that this run has sent, or found pending
+        self._skipped: dict[int, Paid] = {}  # by line
+        self._repeated: set[int] = set()  # the doubtful lines that the user pays
+        self._dismissed: set[str] = set()  # the payments that were for something else than those lines
+
+    @property
+    def has_ids(self) -> bool:
+        """Whether the user has given the ids."""
+        return self._kind != "none"
+
+    @property
+    def shares_id(self) -> bool:
+        """Whether all rows carry the table's id."""
+        return bool(self._name)
+
+    def in_state(self, *states: LineState) -> list[Line]:
+        """Return the lines with one of these states."""
+        return [line for line in self.lines if line.state in states]
+
+    def is_done(self) -> bool:
+        """Return whether blocks have the payments of all lines."""
+        return len(self.in_state(*DONE)) == len(self.lines) and not self.unsettled()
+
+    async def make(self, name: str | None, answers: Answers) -> None:
+        """Give each line its state under the table's normalised id, if it has one. Raises Refused and ConfigError.
+
+        For a finished table without ids, `answers.again` begins the next round.
+        """
+        await self.past.refresh()
+        records = stored_ids(self.past.wallet, self.past.chain.genesis)
+        if self.lines[0].payment.id:
+            await self._begin_under("", "", records)
+        elif name is not None:
+            self._kind = "table"
+            await self._begin_under(name, name, records)
+        else:
+            self._kind = "none"
+            await self._begin_round(records, again=answers.again)
+        if self.has_ids:
+            self.past.refuse_other_accounts({row.id for row in self.rows})
+        self._planned_height = max((one.block or 0 for one in self.past.transactions.values()), default=0)
+        self.was_paid = self.is_done()
+        self._answer(answers)
+        if self.in_state("not paid") and not self.in_state(*IN_DOUBT):
+            self.past.require_whole(again=answers.again)
+
+    async def _begin_round(self, records: dict[str, Path], *, again: bool) -> None:
+        rounds = Rounds((line.to.address, line.payment.wei, line.payment.message) for line in self.lines)
+        number = max(self._last_round(rounds), 1)
+        await self._begin_under(rounds.name(number), rounds.old_name(number), records)
+        if not again or not self.is_done():
+            return
+        reported_by_old_release = any(table_of_old_row(one) == self._old_name for one in self._log.reported)
+        if self.finished_at() is None and not reported_by_old_release:
+            raise Refused(
+                "repeated-late",
+                f"the table was paid up to block {self.last_block():,}, perhaps by an interrupted run of this command. "
+                "Nothing was sent now. Omit --again to see those payments; after that, --again pays them once more",
+            )
+        self._is_next_round = True
+        await self._begin_under(rounds.name(number + 1), rounds.old_name(number + 1), records)
+
+    def _last_round(self, rounds: Rounds) -> int:
+        """Return the number of the last round that has begun; 0 if none has."""
+        log, purposes = self._log, {Purpose(line.to.address, line.payment.wei) for line in self.lines}
+        number, foreign = 0, {one.sent["hash"] for one in self.past.unidentified() if one.purposes[0] in purposes}
+        for one in sorted(self.past.transactions.values(), key=lambda one: one.age):
+            if one.sent["hash"] in log.rows:
+                number = max(number, rounds.number_in(name_in(log.ids[one.sent["hash"]])))
+            elif one.sent["hash"] in foreign:
+                number += self.past.marks.begins(one, rounds.name(number + 1), rounds.old_name(number + 1))
+        return max([number, *(rounds.number_in(name_in(one)) for one in (*log.unfinished, *log.finished))])
+
+    async def _begin_under(self, name: str, old_name: str, records: dict[str, Path]) -> None:
+        """Give the rows their ids, and reconcile them. `records` are the files of commands' ids."""
+        self._name, self._old_name, self._searched, self._skipped = name, old_name, set(), {}
+        ids = [table_id(name) if name else command_id(line.payment.id) for line in self.lines]
+        purposes = (Purpose(line.to.address, line.payment.wei) for line in self.lines)
+        self.rows = list(map(Row, purposes, ids, strict=True))
+        own = {line.payment.id: one for line, one in zip(self.lines, ids, strict=True)}
+        for recorded, path in records.items():
+            payment_id = (ids[0] if table_of_old_row(recorded) == old_name else None) if name else own.get(recorded)
+            if payment_id is not None and (sent := transactions_in(path).get(0)) is not None:
+                self.past.add_recorded(sent, payment_id)
+        await self.update()
+
+    async def update(self) -> None:
+        """Read the node again, and give each line its state."""
+        past = self.past
+        await past.refresh({row.id for row in self.rows})
+        rows = [
+            row._replace(purpose=row.purpose._replace(payee=past.person_of(row.purpose.payee))) for row in self.rows
+        ]
+        payees = {row.purpose.payee for row in rows}
+        new = [one for one in past.unidentified() if one.sent["hash"] not in self._searched]
+        self._searched.update(one.sent["hash"] for one in new)
+        if self._name:
+            relevant = [one for one in new if any(past.person_of(purpose.payee) in payees for purpose in one.purposes)]
+            past.found |= past.marks.of_table(
+                self._name, self._old_name, new if past.sent.next_nonce is None else relevant
+            )
+        else:
+            past.search_rows(rows, new)
+        self._payments = past.payments_for(rows, failures=self.awaited)
+        # A payment that has failed, or that no node will execute, is no longer a reason to skip a row.
+        alive = {one.reference for one in self._payments if past.transactions[one.hash].succeeded}
+        self._skipped = {number: one for number, one in self._skipped.items() if one.reference in alive}
+        verdicts = reconcile(rows, self._payments, self._kind, self._begun_at())
+        for line, row, (state, payment) in zip(self.lines, rows, verdicts, strict=True):
+            number, line.earlier = line.payment.line, payment
+            if payment is not None and state == "paid":
+                line.state = self._progress_of(past.transactions[payment.hash])
+            elif number in self._skipped:
+                line.state, line.earlier = "skipped", self._skipped[number]
+            elif payment is not None and (payment.reference, row.id, row.purpose.wei) in self._log.skipped:
+                line.state, self._skipped[number] = "skipped", payment
+            elif payment is None or (number in self._repeated and payment.reference in self._dismissed):
+                line.state, line.earlier = "not paid", None
+            else:
+                line.state = "id taken" if state == "taken" else "doubtful"
+
+    def _begun_at(self) -> int | None:
+        """Return the number of payments before the table, if this wallet has it as unfinished."""
+        heights = [self._log.unfinished[row.id] for row in self.rows if row.id in self._log.unfinished]
+        if not heights:
+            return None
+        height, earlier = min(heights), (self.past.transactions[one.hash] for one in self._payments)
+        return sum(one.succeeded and one.block is not None and one.block <= height for one in earlier)
+
+    def _progress_of(self, earlier: Earlier) -> LineState:
+        if earlier.block is None:
+            self.awaited.add(earlier.sent["hash"])
+            return "pending"
+        return "failed" if not earlier.succeeded else "paid" if earlier.sent["hash"] in self.awaited else "paid before"
+
+    def _answer(self, answers: Answers) -> None:
+        """Apply the answers to the lines in doubt. `note_begun` logs them."""
+        for line in self.lines:
+            number, earlier = line.payment.line, line.earlier
+            if earlier is None or line.state not in IN_DOUBT:
+                continue
+            if number in answers.skipped:
+                line.state, self._skipped[number] = "skipped", earlier
+            elif answers.again and line.state == "doubtful" and self._is_answerable(earlier):
+                line.state = "not paid"
+                self._repeated.add(number)
+                self._dismissed.add(earlier.reference)
+        # Further payments of unfinished tables would raise the same doubt about these lines.
+        shown = {line.earlier for line in self.lines}
+        payees = {line.earlier.purpose.payee for line in self.lines if line.earlier and line.state == "not paid"}
+        ids = {row.id for row in self.rows}
+        self._dismissed.update(
+            one.reference
+            for one in self._payments
+            if one.purpose.payee in payees and one not in shown
+            if one.origin == "unfinished" or not ids.isdisjoint(one.ids)
+        )
+
+    def _is_answerable(self, earlier: Paid) -> bool:
+        """Return whether `again` can be meant for this payment, which it can always once the user has seen it.
+
+        Before that, the option may be left over from an interrupted command, or only ask for the table's next round.
+        """
+        needs_listing = earlier.origin == "unfinished" or (earlier.origin == "foreign" and self._is_next_round)
+        return not needs_listing or earlier.reference in self._log.listed
+
+    def note_listed(self) -> None:
+        """Remember that the user has seen the doubts, so that `again` is an answer to them."""
+        doubts = (line.earlier for line in self.in_state("doubtful"))
+        self._log.append(listed=[one.reference for one in doubts if one is not None])
+
+    def last_block(self) -> int:
+        """Return the highest block with a payment of the table; 0 if there is none."""
+        paid = (line.earlier for line in self.in_state(*DONE))
+        return max((self.past.transactions[one.hash].block or 0 for one in paid if one is not None), default=0)
+
+    def finished_at(self) -> float | None:
+        """Return the time of the table's last payment, if this wallet has reported it as finished."""
+        return None if self.rows[0].id in self._log.unfinished else self._log.finished.get(self.rows[0].id)
+
+    def unsettled(self) -> list[Earlier]:
+        """Return the transactions without a block that count for a line, by nonce."""
+        hashes = {line.earlier.hash for line in self.in_state("pending", "skipped") if line.earlier}
+        waiting = (one for key in hashes if (one := self.past.transactions.get(key)) and one.block is None)
+        return sorted(waiting, key=lambda one: one.age)
+
+    def note_begun(self) -> None:
+        """Log the table as unfinished, with the payments that count for it and the user's answers."""
+        adopted, skipped = [], []
+        for line, row in zip(self.lines, self.rows, strict=True):
+            if (one := line.earlier) is None or line.state == "not paid":
+                continue
+            if one.purpose != row.purpose:
+                skipped.append((one.reference, row.id, row.purpose.wei))
+            elif one.ids[-1:] != (row.id,) or one.origin == "foreign":
+                adopted.append((one.reference, row.id))
+        dismissed = self._dismissed - {one.reference for one in self._skipped.values()}
+        ids, height = sorted({row.id for row in self.rows}), self._planned_height
+        self._log.append(begun=ids, height=height, adopted=adopted, skipped=skipped, dismissed=sorted(dismissed))
+
+    def note_reported(self, paid_at: float) -> None:
+        """Remember that the user has seen the table paid, so that its payments raise no doubt under another id."""
+        self.note_begun()
+        self._log.append(finished=sorted({row.id for row in self.rows}), at=paid_at)
