@@ -260,6 +260,8 @@ def test_id_of_a_table_pays_from_only_one_account_of_the_wallet(chain, shell):
     write_table()
     assert pay(shell, "--id", "may").code == 0
     assert (pay(shell, "--id", "may", "--from", "bob").code, balances(shell)) == (REFUSED, [1, 2, 3, 4, 5, 6])
+    Path("wages.csv").write_text(f"0x{'31' * 20},1")
+    assert pay(shell, "--id", "may", "--from", "bob").code == 0  # other payees
 
 
 @on_bank
@@ -273,6 +275,66 @@ def test_table_that_release_0_27_has_begun_is_continued(chain, shell, name):
             sign_transfer(UniqueSigner(sample_key(0), mark), chain_id=CHAIN_ID, nonce=nonce, to=payee, value=wei)
         )
     assert (pay(shell, *("--id", name) * bool(name)).code, balances(shell)) == (0, [1, 2, 3, 4, 5, 6])
+
+
+@on_bank
+def test_left_over_again_repeats_no_row_of_another_wallet_or_of_a_table_just_finished(chain, shell):
+    write_table()
+    assert pay(shell, "--again").code == 0
+    Path("wages.csv").write_text(Path("wages.csv").read_text() + f"\n{PAYEES[0]},7")
+    assert [pay(shell, "--again", wallet=wallet).code for wallet in ("wallet", "laptop")] == [REFUSED, REFUSED]
+    assert balances(shell) == [1, 2, 3, 4, 5, 6]
+
+
+@on_bank
+@pytest.mark.parametrize("drops", [False, True])
+def test_answer_about_one_table_leaves_an_unfinished_one_doubtful_until_it_is_dropped(chain, shell, monkeypatch, drops):
+    write_table()
+    with killed_at(monkeypatch, SigningLog, "note_signed", 2):
+        assert pay(shell, "--id", "may").code == 137
+    Path("expenses.csv").write_text(f"{PAYEES[0]},7")
+    expenses = ("send", "--table", "expenses.csv", "--yes", "--id", "trip", "--again", *["--drop-unfinished"] * drops)
+    assert [shell(*expenses).code for _ in range(2)] == [REFUSED, 0]
+    assert pay(shell, "--id", "May").code == (0 if drops else REFUSED)
+
+
+@contextmanager
+def transactions_lost(monkeypatch):
+    """Let the node acknowledge transactions without keeping them, and the command die when it begins to wait."""
+
+    async def ignore(*_):
+        return None
+
+    with monkeypatch.context() as patch, killed_at(monkeypatch, table_payments, "wait_for_outcome", 1):
+        patch.setattr("raclette.wallet.table_payments.submit", ignore)
+        yield
+
+
+def test_lost_transaction_pays_no_row_that_was_deleted_or_corrected_since(chain, shell, monkeypatch):
+    Path("wages.csv").write_text(f"{PAYEES[0]},9" + f"\n{PAYEES[1]},5" * (chain.backend.ledger.name == "coins"))
+    with transactions_lost(monkeypatch):
+        assert pay(shell, "--id", "may").code == 137
+    Path("wages.csv").write_text(f"{PAYEES[0]},0.5")
+    assert (pay(shell, "--id", "may").code, balances(shell)[:2]) == (0, [0.5, 0])
+
+
+@on_bank
+def test_nonce_of_a_lost_and_deleted_row_is_filled(chain, shell, monkeypatch):
+    write_table()
+    with transactions_lost(monkeypatch):
+        assert pay(shell, "--id", "may").code == 137
+    Path("wages.csv").write_text(Path("wages.csv").read_text().replace(f"{PAYEES[1]},2\n", ""))
+    assert (pay(shell, "--id", "may").code, balances(shell)) == (0, [1, 0, 3, 4, 5, 6])
+
+
+@on_bank
+def test_lost_attempt_does_not_vouch_for_its_nonce_at_a_node_without_an_index(chain, shell, monkeypatch):
+    monkeypatch.setattr(account_transactions, "_METHOD", "raclette_absent")
+    write_table()
+    with transactions_lost(monkeypatch):
+        assert pay(shell, "--id", "may").code == 137
+    assert pay(shell, "--id", "may", "--fee", "2gwei", wallet="laptop").code == 0
+    assert (pay(shell, "--id", "may").code, balances(shell)) == (REFUSED, [1, 2, 3, 4, 5, 6])
 
 
 @on_bank
@@ -321,6 +383,8 @@ def test_interrupted_table_pays_each_row_once_from_either_wallet(chain, shell, m
         assert pay(shell, "--id", "april").code == 0
     before = balances(shell)
     options = () if ids else ("--id", "may", "--again")
+    if not ids:
+        assert pay(shell, *options, wallet="laptop").code == REFUSED  # lists April's payments
     monkeypatch.setattr(RpcClient, "call", call)
     monkeypatch.setattr(SigningLog, "append", append)
     for _ in range(12):

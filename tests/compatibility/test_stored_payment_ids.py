@@ -53,14 +53,14 @@ def test_signing_log_of_format_1_opens(tmp_path):
     )
     log = SigningLog(tmp_path, "0x01", BOB)
     log.read()
-    assert (log.hashes, log.nonces, log.checked, log.reported) == ({"0xab"}, {3}, 4, {"a round"})
+    assert (log.nonces, log.checked, log.reported) == ({"0xab": 3}, 4, {"a round"})
 
 
 def test_signing_log_of_format_2_opens_also_with_a_line_that_a_crash_has_cut(tmp_path):
     (tmp_path / "waiting" / "signed").mkdir(parents=True)
     (tmp_path / "waiting" / "signed" / LOG_NAME).write_text(
         '{"format": 2, "begun": ["table id may", "table id june"], "height": 4}\n'
-        '{"format": 2, "adopted": [["0xcd:0", "table id may"]], "dismissed": ["0xef:1"]}\n'
+        '{"format": 2, "adopted": [["0xcd:0", "table id may"]], "dismissed": [["0xef:1", "a"]]}\n'
         '{"format": 2, "hash": "0xab", "nonce": 3, "raw": "01", "id": "table id june", "is_row": true}\n'
         '{"format": 2, "finished": ["table id ju\n'
         '{"format": 2, "final": [["0xab", 7, true]]}\n'
@@ -69,5 +69,5 @@ def test_signing_log_of_format_2_opens_also_with_a_line_that_a_crash_has_cut(tmp
     log = SigningLog(tmp_path, "0x01", BOB)
     log.read()
     assert (log.signed["0xab"].raw, log.rows, log.final) == (b"\x01", {"0xab"}, {"0xab": (7, True)})
-    assert (log.adopted, log.dismissed) == ({"0xcd:0": ["table id may"]}, {"0xef:1"})
+    assert (log.adopted, log.dismissed) == ({"0xcd:0": ["table id may"]}, {"0xef:1": {"a"}})
     assert (log.unfinished, log.finished) == ({"table id june": 4}, {"table id may": 5.5})

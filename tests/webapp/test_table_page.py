@@ -181,6 +181,14 @@ def test_table_and_request_count_the_keys_before_a_recovery(network, tmp_path):
         bob.use("Preview", "You may have paid this request already: 3.00")
 
 
+def test_answer_about_another_table_leaves_the_doubts_of_an_unfinished_one(network, proxy, payer, received):
+    interrupt(network, proxy, payer, received)
+    preview(payer, "sample-1;0.25", "1 row may be paid already")
+    payer.use(PAY_THEM, "Pay 0.25")
+    payer.use("Pay 0.25", "Rows paid: 1 of 1", "Done")
+    preview(payer, ROWS.replace(";3", ";3.50"), "2 rows may be paid already")
+
+
 def test_column_of_member_numbers_leaves_a_way_to_next_months_wages(payer, received):
     rows = "ID,name,amount\n1001,sample-1,1"
     preview(payer, rows, "Total 1.00")

@@ -5,7 +5,7 @@ and each payee is named by its present address.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Container, Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +20,7 @@ from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.payment_ids import MarkSearch, name_in
 from raclette.wallet.pending_transactions import Sent
+from raclette.wallet.pruned_nodes import first_in
 from raclette.wallet.reconciliation import Origin, Paid, Row, Verdict, reconcile
 from raclette.wallet.send_records import Request, has_record_of
 from raclette.wallet.signing_log import SigningLog
@@ -37,7 +38,8 @@ class AccountPast:
     """The payments of one person, as of the last `refresh`.
 
     `transactions` has all of them by hash. Those in `lost` are rows that this wallet has signed and the node lacks;
-    another node may still execute them. `found` has the ids that the log lacks, by hash.
+    another node may still execute them. Those in `replaceable` can be ruled out by the next transaction, which takes
+    their nonce or their first coin. `found` has the ids that the log lacks, by hash.
     """
 
     def __init__(self, client: RpcClient, key: AccountKey, wallet: Path, chain: Request) -> None:
@@ -47,6 +49,7 @@ class AccountPast:
         self.status: dict[str, Any] = {}
         self.transactions: dict[str, Earlier] = {}
         self.lost: set[str] = set()
+        self.replaceable: set[str] = set()
         self.found: dict[str, str] = {}
         self._recorded: dict[str, Sent] = {}
         self._former_keys: list[bytes] = []
@@ -75,6 +78,15 @@ class AccountPast:
         if TREASURY in self.status.get("capabilities", ()):
             await self._follow_recoveries(lost.values())
         self.transactions, self.lost = (self._of_former_keys or {}) | self.sent.known | lost, set(lost)
+        self.replaceable = {key for key, one in lost.items() if len(lost) == 1 and await self._is_replaceable(one)}
+
+    async def _is_replaceable(self, lost: Earlier) -> bool:
+        if not isinstance(lost.fields, Spend):
+            return bool(lost.sent["nonce"] == self.sent.next_nonce)
+        return (
+            await self._client.call("raclette_query", "output", ["0x" + lost.fields.coins[0].outpoint.hex()])
+            is not None
+        )
 
     async def _follow_recoveries(self, lost: Iterable[Earlier]) -> None:
         from raclette.wallet.treasury import claimed_by, present_addresses
@@ -108,14 +120,17 @@ class AccountPast:
         elif sender not in self._former_keys:
             raise _used_by(sender, payment_id)
 
-    def refuse_other_accounts(self, ids: Collection[str]) -> None:
-        """Raise Refused if this wallet has paid a table under one of the ids from another person's account."""
+    def refuse_other_accounts(self, rows: Sequence[Row]) -> None:
+        """Raise Refused if this wallet has paid a row's payee under its id, in a table of another person's account."""
+        wanted = {(row.id, row.purpose.payee) for row in rows}
+        ids = {row.id for row in rows}
         for account in Wallet(self.wallet).accounts():
             if account.address not in (self._address, *self._former_keys):
                 log = SigningLog(self.wallet, self.chain.genesis, account.address)
                 log.read()
-                if used := {log.ids[key] for key in log.rows - log.abandoned}.intersection(ids):
-                    raise _used_by(account.address, min(used))
+                for key in sorted(key for key in log.rows - log.abandoned if log.ids[key] in ids):
+                    if any((log.ids[key], one.payee) in wanted for one in self.sent.decoded(log.signed[key]).purposes):
+                        raise _used_by(account.address, log.ids[key])
 
     def unidentified(self) -> list[Earlier]:
         """Return the transactions of the present key whose ids only their marks can tell, the oldest first."""
@@ -148,16 +163,18 @@ class AccountPast:
                 if (payee := self.person_of(purpose.payee)) in payees or signed_under in wanted:
                     reference = f"{key}:{output}"
                     ids = (*([signed_under] if signed_under else ()), *log.adopted.get(reference, ()))
-                    origin = self._origin(key, reference, ids)
+                    origin = self._origin(key, reference, ids, wanted)
                     payments.append(Paid(key, output, purpose._replace(payee=payee), ids, origin))
         return payments
 
-    def _origin(self, transaction_hash: str, reference: str, ids: Sequence[str]) -> Origin:
-        if reference in self.log.dismissed:
-            return "dismissed"
-        if ids and ids[-1] in self.log.unfinished:
+    def _origin(self, transaction_hash: str, reference: str, ids: Sequence[str], wanted: set[str]) -> Origin:
+        dismissed_for = self.log.dismissed.get(reference, set())
+        # That a payment was not meant for one table says nothing of its own, which may be continued under other ids.
+        if ids and ids[-1] in self.log.unfinished and dismissed_for.isdisjoint(wanted):
             return "unfinished"
-        is_own = transaction_hash in self.log.hashes or reference in self.log.adopted
+        if dismissed_for:
+            return "dismissed"
+        is_own = transaction_hash in self.log.nonces or reference in self.log.adopted
         return "settled" if is_own or has_record_of(self.wallet, self.chain, transaction_hash) else "foreign"
 
     def place_of(self, transaction_hash: str) -> str:
@@ -173,7 +190,7 @@ class AccountPast:
         `again` says that an equal payment was for something else.
         """
         state, payment = await self.look_up(sent, payment_id)
-        self.refuse_other_accounts([payment_id])
+        self.refuse_other_accounts([self._row_of(sent, payment_id)])
         if payment is not None:
             where = f"{payment.hash}, which is {self.place_of(payment.hash)}"
             if state == "paid":
@@ -181,23 +198,29 @@ class AccountPast:
             if state == "taken":
                 advice = "Nothing was sent now; use another --id only if you want to send one more transaction"
                 raise Refused("id-taken", f"--id {name_in(payment_id)} has sent other contents as {where}. {advice}")
-            if not again:
+            # An earlier key's marks cannot be tested, so `again` may be left over from the command that has paid.
+            is_unseen = payment.hash in (self._of_former_keys or ()) and payment.reference not in self.log.listed
+            if not again or is_unseen:
+                self.log.append(listed=[payment.reference])
                 is_own = payment.origin == "unfinished"
                 origin = "for an unfinished table" if is_own else "and this wallet has no record of it"
                 raise Refused(
                     "equal-payment",
-                    f"the account has already sent an equal transaction, {where}, {origin}. "
-                    "Nothing was sent now. If that was for something else, add --again",
+                    f"the account has already sent an equal transaction, {where}, {origin}. Nothing was sent now. "
+                    f"If that was for something else, {'repeat it with' if again else 'add'} --again",
                 )
         self.require_whole(again=again)
 
     async def look_up(self, sent: Sent, payment_id: str) -> Verdict:
         """Refresh, and reconcile a transaction of the wallet as a table of one row."""
         await self.refresh([payment_id])
-        purpose = self.sent.decoded(sent).purposes[0]  # any further output is the change
-        rows = [Row(purpose._replace(payee=self.person_of(purpose.payee)), payment_id)]
+        rows = [self._row_of(sent, payment_id)]
         self.search_rows(rows, self.unidentified())
         return reconcile(rows, self.payments_for(rows), "single")[0]
+
+    def _row_of(self, sent: Sent, payment_id: str) -> Row:
+        purpose = self.sent.decoded(sent).purposes[0]  # any further output is the change
+        return Row(purpose._replace(payee=self.person_of(purpose.payee)), payment_id)
 
     def require_whole(self, *, again: bool) -> None:
         """Raise Refused if the node hides a transaction of the account that this wallet has not signed.
@@ -208,10 +231,12 @@ class AccountPast:
         if not (gap := self.sent.gap or self._former_gap):
             return
         if next_nonce is None:  # without nonces, hidden transactions cannot be counted
-            is_whole = bool(log.hashes)
+            is_whole = bool(log.nonces.keys() - log.abandoned)
         else:
             shown = {one.sent["nonce"] for one in self.sent.known.values()}
-            is_whole = (shown | log.nonces).issuperset(range(log.checked, next_nonce))
+            # An own transaction that the node lacks has lost its nonce, unless its block may be pruned.
+            unasked = log.nonces.keys() - log.abandoned - (set() if first_in(self.status) else log.signed.keys())
+            is_whole = (shown | {log.nonces[key] for key in unasked}).issuperset(range(log.checked, next_nonce))
             is_whole = is_whole and not (self._former_gap and not log.checked)
         if not is_whole and not again:
             raise Refused(
@@ -227,5 +252,5 @@ def _used_by(account: bytes, payment_id: str) -> Refused:
     return Refused(
         "id-taken",
         f"this wallet has used the id {name_in(payment_id)} for payments from {checksum_address(account)}. Nothing was "
-        "sent now. To continue those payments, name that account with --from",
+        "sent now. To continue those payments, name that account with --from; for other payments, use another id",
     )

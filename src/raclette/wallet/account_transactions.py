@@ -110,9 +110,9 @@ class AccountTransactions:
             self.gap = f"it answers the search with an error ({error})"
 
     async def _own_in_blocks(
-        self, status: Mapping[str, Any], own: Mapping[str, Sent], pending: Mapping[str, Earlier]
+        self, status: Mapping[str, Any], own: Mapping[str, Sent], pending: dict[str, Earlier]
     ) -> dict[str, Earlier]:
-        """Return the wallet's executed transactions, and log those that have become final."""
+        """Return the wallet's executed transactions, and log those that have become final. Completes `pending`."""
         log, first, final_height = self._log, first_in(status), int(status["finalized"]["number"])
         # A development chain can be reverted, and a node may be behind. The newest entry vouches for the older ones.
         newest = max(log.final, key=log.final.__getitem__, default=None)
@@ -123,10 +123,14 @@ class AccountTransactions:
         asked = [
             key
             for key, sent in own.items()
-            if key not in log.final and key not in pending and key not in log.abandoned
+            if key not in log.final and key not in pending
             if sent["nonce"] is None or self.next_nonce is None or sent["nonce"] < self.next_nonce
         ]
         places = await self._places(asked)
+        if self.gap:  # the node does not list its mempool
+            absent = [key for key in asked if key not in places]
+            found = await self._client.call_each("eth_getTransactionByHash", [[key] for key in absent])
+            pending.update({key: self.decoded(own[key]) for key, one in zip(absent, found, strict=True) if one})
         if final := [[key, *place] for key, place in places.items() if place[0] <= final_height]:
             log.append(final=final)
             log.read()

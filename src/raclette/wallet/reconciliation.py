@@ -13,7 +13,7 @@ type Ids = Literal["single", "rows", "table", "none"]
 # What the wallet knows about the purpose of a payment:
 # - settled: it has made it as a single payment, or has reported its table as finished.
 # - unfinished: it belongs to a table that the wallet has begun, and has not reported as finished.
-# - dismissed: the user has said that it was for something else.
+# - dismissed: the user has said that it was for something else than these rows.
 # - foreign: nothing, since another wallet, program or key has made it.
 type Origin = Literal["settled", "unfinished", "dismissed", "foreign"]
 # - paid: the payment, which may still be pending, carries the row's id.
@@ -81,11 +81,12 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
     if ids != "single":
         # An amount may have been edited after it was paid. Any of that person's open rows can be the edited one.
         listed = {verdict.payment for verdict in verdicts.values()}
+        later = set(() if begun_at is None else payments[begun_at:])
         edited = {
             payment.purpose.payee: payment
             for payment in reversed(unexplained)
             if payment not in listed and payment.origin != "dismissed"
-            if payment.origin == "unfinished" or not table_ids.isdisjoint(payment.ids)
+            if payment.origin == "unfinished" or payment in later or not table_ids.isdisjoint(payment.ids)
         }
         for at, row in list(_open(rows, verdicts)):
             if row.purpose.payee in edited:

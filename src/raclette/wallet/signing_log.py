@@ -10,9 +10,9 @@ The log is the file `waiting/signed/KEY`. Each line is a JSON object with `forma
 | `final` | [hash, block, succeeded] for transactions in final blocks |
 | `unconfirmed_from` | a node has contradicted `final`, which no longer holds from this block on |
 | `begun`, `height` | the ids of a table that is being paid, and the chain's height before it |
-| `adopted`, `dismissed` | [payment, id] for other payments that count for that table; payments that do not |
+| `adopted`, `dismissed` | [payment, id] for other payments that count for that table, and for those that do not |
 | `skipped` | [payment, id, wei] for the rows that the user has skipped because of a payment of another amount |
-| `finished`, `at` | the ids of a table that a command has reported as paid, and the time of its last payment |
+| `finished`, `at` | the ids of a table that was reported as paid, or was dropped, and the time of its last payment |
 | `listed` | the payments that a command has shown as doubts |
 | `checked` | the user has confirmed that no hidden transaction below this nonce was made under an id |
 
@@ -42,15 +42,14 @@ class SigningLog:
         name = sha256(genesis.encode() + account).hexdigest()
         self._path = wallet / "waiting" / "signed" / name
         self._bytes_read = {wallet / "signed" / name: 0, self._path: 0}
-        self.hashes: set[str] = set()
-        self.nonces: set[int] = set()
+        self.nonces: dict[str, int | None] = {}  # of all that it has signed, by hash
         self.signed: dict[str, Sent] = {}  # those whose bytes are known, by hash
         self.ids: dict[str, str] = {}  # by hash
         self.rows: set[str] = set()
         self.abandoned: set[str] = set()
         self.final: dict[str, tuple[int, bool]] = {}
         self.adopted = defaultdict[str, list[str]](list)  # a payment's further ids, the latest last
-        self.dismissed: set[str] = set()
+        self.dismissed = defaultdict[str, set[str]](set)  # the ids for which a payment was not meant
         self.skipped: set[tuple[str, str, int]] = set()
         self.listed: set[str] = set()
         self.unfinished: dict[str, int] = {}  # by id, the height at which its table was begun
@@ -98,7 +97,8 @@ class SigningLog:
             self.unfinished.setdefault(payment_id, entry["height"])
         for payment, payment_id in entry.get("adopted", ()):
             self.adopted[payment].append(payment_id)
-        self.dismissed.update(entry.get("dismissed", ()))
+        for payment, payment_id in entry.get("dismissed", ()):
+            self.dismissed[payment].add(payment_id)
         self.skipped.update((payment, payment_id, wei) for payment, payment_id, wei in entry.get("skipped", ()))
         self.listed.update(entry.get("listed", ()))
         for payment_id in entry.get("finished", ()):
@@ -109,10 +109,8 @@ class SigningLog:
         self.checked = max(self.checked, entry.get("checked", 0))
 
     def _take_signed(self, transaction_hash: str, entry: dict[str, Any]) -> None:
-        self.hashes.add(transaction_hash)
+        self.nonces[transaction_hash] = entry["nonce"]
         self.abandoned.discard(transaction_hash)  # the same bytes are signed again
-        if entry["nonce"] is not None:
-            self.nonces.add(entry["nonce"])
         if "raw" in entry:
             self.signed[transaction_hash] = Sent(bytes.fromhex(entry["raw"]), entry["nonce"])
         if entry.get("id"):

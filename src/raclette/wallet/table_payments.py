@@ -9,6 +9,7 @@ from functools import cache
 from itertools import batched, count
 
 from raclette.chain.transaction import enough_gas, sign_transaction
+from raclette.ledgers.coins.transaction import Coin, Spend
 from raclette.ledgers.coins.wallet import pay_several, payment_gas
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import AccountKey
@@ -83,7 +84,8 @@ class TablePayer:
                     elif self._plan.in_state("not paid"):
                         awaited = await self._send_window(fee_max)
                     else:
-                        awaited = [one.sent for one in self._plan.unsettled()]
+                        unsettled = [one.sent for one in self._plan.unsettled()]
+                        awaited = await self._fill_gap(unsettled[-1]["nonce"], fee_max) or unsettled
             fruitless = 0 if awaited else fruitless + 1
             for sent in (*awaited[_AWAITED_STRIDE - 1 : -1 : _AWAITED_STRIDE], *awaited[-1:]):
                 if "block" not in (outcome := await wait(sent)):
@@ -123,8 +125,10 @@ class TablePayer:
             lines, rows = zip(*missing[: self._rows_per_spend], strict=True)
             spend = await self._sign_spend(rows)
             return [spend] if spend and await self._send(spend, lines, rows[0].id, fee_max) else []
+        self._past.require_whole(again=False)  # another wallet may have used a nonce since the plan
         queued = {one.sent["nonce"] for one in self._past.sent.known.values() if one.block is None}
         contested = {sent["nonce"] for sent in self._past.log.signed.values()}
+        contested |= {self._past.transactions[key].sent["nonce"] for key in self._past.lost}
         taken, signers = list[Sent](), cache(lambda payment_id: UniqueSigner(self._key, mark_of(payment_id)))
         for nonce, (line, row) in zip(count(self._past.sent.next_nonce), missing[:WINDOW]):
             if nonce in queued:
@@ -145,24 +149,35 @@ class TablePayer:
                 break
         return taken
 
+    async def _fill_gap(self, last_nonce: int | None, fee_max: int) -> list[Sent]:
+        """If a deleted row has left a nonce unused before the last one, spend it on an empty payment to the payer."""
+        if (nonce := self._past.sent.next_nonce) is None or last_nonce is None or nonce >= last_nonce:
+            return []
+        fields = {"chain_id": self._chain.chain_id, "nonce": nonce, "value": 0, "max_fee": self._price}
+        sent = Sent(sign_transaction(UniqueSigner(self._key), to=self._key.address, data=b"", **fields), nonce)
+        return [sent] if await self._send(sent, [], None, fee_max) else []
+
     async def _sign_spend(self, rows: Sequence[Row]) -> Sent | None:
         """Sign for the rows; None if the account has sent something since the plan, whose change this may spend."""
         signer, outputs = UniqueSigner(self._key, mark_of(rows[0].id)), [row.purpose[:2] for row in rows]
-        raw = await coins.sign_with_available_coins(
-            self._client,
-            self._key.address,
-            lambda held: pay_several(signer, self._chain.chain_id, held, outputs, self._price),
-            INCLUSION_TIMEOUT_S,
-        )
+        # The first coin is always spent, so that only one of this and the replaced transaction can be executed.
+        replaced = (self._past.transactions[key].fields for key in self._past.replaceable)
+        contested = {fields.coins[0].outpoint for fields in replaced if isinstance(fields, Spend)}
+
+        def sign(held: list[Coin]) -> bytes:
+            ordered = sorted(held, key=lambda coin: coin.outpoint not in contested)
+            return pay_several(signer, self._chain.chain_id, ordered, outputs, self._price)
+
+        raw = await coins.sign_with_available_coins(self._client, self._key.address, sign, INCLUSION_TIMEOUT_S)
         planned = set(self._past.sent.known)
         await self._past.refresh({row.id for row in self._plan.rows})
         return Sent(raw, nonce=None) if planned == self._past.sent.known.keys() else None
 
-    async def _send(self, sent: Sent, lines: Sequence[Line], payment_id: str, fee_max: int) -> bool:
+    async def _send(self, sent: Sent, lines: Sequence[Line], payment_id: str | None, fee_max: int) -> bool:
         """Log and submit a transaction. Returns False if a rival has won its nonce or coins."""
         refuse_high_fee(fee_bid(sent, self._chain.chain_id), fee_max)
         try:
-            self._past.log.note_signed(sent, payment_id, is_row=True)
+            self._past.log.note_signed(sent, payment_id, is_row=bool(lines))
         except OSError as error:
             raise ConfigError(
                 f"cannot record a payment in {self._past.wallet} ({error.strerror}), so it is not sent"
@@ -179,6 +194,9 @@ class TablePayer:
             if not lost.may_have_arrived:
                 self._past.log.append(abandoned=sent["hash"])
             raise
+        for replaced in self._past.replaceable - {sent["hash"]}:
+            self._past.log.append(abandoned=replaced)
+        self._past.replaceable = set()
         self.sent.append(sent["hash"])
         self._plan.awaited.add(sent["hash"])
         for line in lines:

@@ -1,5 +1,6 @@
 """The state of each row of a table: `reconciliation` applied to the account's past, and the user's answers."""
 
+import time
 from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,7 +19,7 @@ from raclette.wallet.payment_ids import (
 )
 from raclette.wallet.payment_tables import Payment
 from raclette.wallet.reconciliation import Ids, Paid, Purpose, Row, reconcile
-from raclette.wallet.send_records import stored_ids, transactions_in
+from raclette.wallet.send_records import RETRIES_S, stored_ids, transactions_in
 
 type LineState = Literal["not paid", "doubtful", "id taken", "skipped", "pending", "failed", "paid", "paid before"]
 IN_DOUBT: tuple[LineState, ...] = ("doubtful", "id taken")
@@ -40,6 +41,7 @@ class Answers(NamedTuple):
 
     again: bool = False
     skipped: Container[int] = ()
+    drops: bool = False  # whether the unfinished tables of the payments that `again` answers will not be continued
 
 
 class TablePlan:
@@ -62,6 +64,7 @@ class TablePlan:
         self.awaited: set[str] = set()  # those that this run has sent, or found pending
         self._skipped: dict[int, Paid] = {}  # by line
         self._repeated: set[int] = set()  # the doubtful lines that the user pays
+        self._dropped: set[str] = set()  # the ids of other tables
         self._dismissed: set[str] = set()  # the payments that were for something else than those lines
 
     @property
@@ -98,7 +101,7 @@ class TablePlan:
             self._kind = "none"
             await self._begin_round(records, again=answers.again)
         if self.has_ids:
-            self.past.refuse_other_accounts({row.id for row in self.rows})
+            self.past.refuse_other_accounts(self.rows)
         self._planned_height = max((one.block or 0 for one in self.past.transactions.values()), default=0)
         self.was_paid = self.is_done()
         self._answer(answers)
@@ -162,7 +165,8 @@ class TablePlan:
             )
         else:
             past.search_rows(rows, new)
-        self._payments = past.payments_for(rows, failures=self.awaited)
+        payments = past.payments_for(rows, failures=self.awaited)
+        self._payments = [one for one in payments if one.hash not in past.replaceable]
         # A payment that has failed, or that no node will execute, is no longer a reason to skip a row.
         alive = {one.reference for one in self._payments if past.transactions[one.hash].succeeded}
         self._skipped = {number: one for number, one in self._skipped.items() if one.reference in alive}
@@ -200,30 +204,39 @@ class TablePlan:
             number, earlier = line.payment.line, line.earlier
             if earlier is None or line.state not in IN_DOUBT:
                 continue
-            if number in answers.skipped:
+            # The option may be left over from the round before, whose payments cannot pay this one.
+            if number in answers.skipped and not (self._is_next_round and earlier.origin == "settled"):
                 line.state, self._skipped[number] = "skipped", earlier
             elif answers.again and line.state == "doubtful" and self._is_answerable(earlier):
                 line.state = "not paid"
                 self._repeated.add(number)
                 self._dismissed.add(earlier.reference)
-        # Further payments of unfinished tables would raise the same doubt about these lines.
+        # Further payments would raise the same doubt about these lines.
         shown = {line.earlier for line in self.lines}
         payees = {line.earlier.purpose.payee for line in self.lines if line.earlier and line.state == "not paid"}
-        ids = {row.id for row in self.rows}
+        ids, begun_at = {row.id for row in self.rows}, self._begun_at()
         self._dismissed.update(
             one.reference
-            for one in self._payments
+            for at, one in enumerate(self._payments)
             if one.purpose.payee in payees and one not in shown
-            if one.origin == "unfinished" or not ids.isdisjoint(one.ids)
+            if one.origin == "unfinished" or not ids.isdisjoint(one.ids) or (begun_at is not None and at >= begun_at)
         )
+        if answers.drops:
+            answered = (
+                one for one in self._payments if one.reference in self._dismissed and one.origin == "unfinished"
+            )
+            self._dropped = {one.ids[-1] for one in answered} - ids
 
     def _is_answerable(self, earlier: Paid) -> bool:
         """Return whether `again` can be meant for this payment, which it can always once the user has seen it.
 
-        Before that, the option may be left over from an interrupted command, or only ask for the table's next round.
+        Before that, the option may be left over from the command that has made the payment. It is then trusted only
+        for what this wallet has reported: as the table's last round, or over `RETRIES_S` ago.
         """
-        needs_listing = earlier.origin == "unfinished" or (earlier.origin == "foreign" and self._is_next_round)
-        return not needs_listing or earlier.reference in self._log.listed
+        if earlier.reference in self._log.listed:
+            return True
+        finished_at = self._log.finished.get(earlier.ids[-1], 0) if earlier.ids else 0
+        return earlier.origin == "settled" and (self._is_next_round or time.time() - finished_at > RETRIES_S)
 
     def note_listed(self) -> None:
         """Remember that the user has seen the doubts, so that `again` is an answer to them."""
@@ -255,9 +268,14 @@ class TablePlan:
                 skipped.append((one.reference, row.id, row.purpose.wei))
             elif one.ids[-1:] != (row.id,) or one.origin == "foreign":
                 adopted.append((one.reference, row.id))
-        dismissed = self._dismissed - {one.reference for one in self._skipped.values()}
+        references = self._dismissed - {one.reference for one in self._skipped.values()}
+        repeated = (row for line, row in zip(self.lines, self.rows, strict=True) if line.payment.line in self._repeated)
+        id_of = {self.past.person_of(row.purpose.payee): row.id for row in repeated}
+        dismissed = [(one.reference, id_of[one.purpose.payee]) for one in self._payments if one.reference in references]
         ids, height = sorted({row.id for row in self.rows}), self._planned_height
-        self._log.append(begun=ids, height=height, adopted=adopted, skipped=skipped, dismissed=sorted(dismissed))
+        self._log.append(begun=ids, height=height, adopted=adopted, skipped=skipped, dismissed=dismissed)
+        if self._dropped:
+            self._log.append(finished=sorted(self._dropped), at=0)
 
     def note_reported(self, paid_at: float) -> None:
         """Remember that the user has seen the table paid, so that its payments raise no doubt under another id."""

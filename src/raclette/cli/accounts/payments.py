@@ -93,6 +93,13 @@ def send(
             metavar="LINES", help="With --table: these doubtful rows are paid already: `all`, or lines such as 4,9-12."
         ),
     ] = "",
+    drop_unfinished: Annotated[
+        bool,
+        typer.Option(
+            "--drop-unfinished",
+            help="With --table and --again: the unfinished tables behind the doubts will never be continued.",
+        ),
+    ] = False,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="With --table: do not ask after the preview.")] = False,
     sender: From = None,
     fee: Fee = None,
@@ -117,12 +124,12 @@ def send(
         if name is not None or message or not wait:
             raise ConfigError("--table takes receivers, amounts and messages from its rows, and waits for their blocks")
         key = signing_key(user_wallet, sender, rpc)
-        pay_table(table, sending, key, rpc, TableOptions(fee, ignore_column or (), skip_doubtful, yes, json))
-        return
-    if ignore_column or skip_doubtful:
-        raise ConfigError(
-            f"{'--ignore-column' if ignore_column else '--skip-doubtful'} is for a table; add --table FILE"
+        pay_table(
+            table, sending, key, rpc, TableOptions(fee, ignore_column or (), skip_doubtful, drop_unfinished, yes, json)
         )
+        return
+    if ignore_column or skip_doubtful or drop_unfinished:
+        raise ConfigError("--ignore-column, --skip-doubtful and --drop-unfinished are for tables; add --table FILE")
     who: Recipient | str  # already resolved by the prompt, or still as typed
     if name is None:
         prompts.require_terminal()

@@ -45,11 +45,12 @@ from raclette.wallet.treasury import query_each
 
 
 class TableOptions(NamedTuple):
-    """The values of --fee, --ignore-column, --skip-doubtful, --yes and --json."""
+    """The values of --fee, --ignore-column, --skip-doubtful, --drop-unfinished, --yes and --json."""
 
     fee: str | None
     ignored_columns: Sequence[str]
     skip_doubtful: str
+    drop_unfinished: bool
     yes: bool
     json: bool
 
@@ -71,7 +72,8 @@ def pay_table(path: Path, sending: Sender, key: AccountKey, rpc: str, options: T
         lines = await _resolve(client, wallet, path, reading.items, has_coins=OUTPUTS in capabilities)
         chain = await request_of(client, key.address, sending.command, ())
         plan = TablePlan(AccountPast(client, key, wallet.folder, chain), lines)
-        await plan.make(name, Answers(sending.again, skipped))
+        await plan.make(name, Answers(sending.again, skipped, options.drop_unfinished))
+        paid_before = [_block_of(plan, line) or 0 for line in plan.in_state("paid before")]
         payer = TablePayer(client, key, plan, await price_at(client))
         if options.skip_doubtful != "all":
             _refuse_skipping_unpaid(plan, skipped)
@@ -86,11 +88,12 @@ def pay_table(path: Path, sending: Sender, key: AccountKey, rpc: str, options: T
             await _refuse_doubts(client, plan, currency, sent=len(payer.sent), again=sending.again)
         if payer.waits or not plan.is_done():
             reason = f"{payer.waits}; " if payer.waits else ""
+            reason += "delete a failed row whose receiver takes no money, and " * bool(plan.in_state("failed"))
             print_notes(
                 [f"The table is not finished: {reason}repeat the command later, which pays only the missing rows."]
             )
             raise typer.Exit(REFUSED if plan.in_state("failed") else WAITS)
-        await _finish(client, plan)
+        await _finish(client, plan, min(paid_before, default=None))
 
     at_node(rpc, work)
 
@@ -195,20 +198,26 @@ async def _pay(client: RpcClient, plan: TablePlan, payer: TablePayer, fee_max: i
             raise
 
 
-async def _finish(client: RpcClient, plan: TablePlan) -> None:
-    """Note a paid table as reported. Raises Refused if this may be the next run of a regular job."""
-    paid_at = time.time()
+async def _finish(client: RpcClient, plan: TablePlan, first_block: int | None) -> None:
+    """Note a paid table as reported. Raises Refused if this may be the next run of a regular job.
+
+    `first_block` is that of the oldest payment which an earlier command has made.
+    """
+    paid_at = earlier_at = now = time.time()
+    if not plan.has_ids and first_block is not None:
+        block = plan.last_block() if plan.was_paid else first_block
+        earlier_at = plan.finished_at() or (await _times_of(client, [block])).get(block, 0)
     if plan.was_paid:
-        block = plan.last_block()
-        paid_at = plan.finished_at() or (await _times_of(client, [block])).get(block, 0)
+        paid_at = plan.finished_at() or earlier_at
     with suppress(OSError):  # the next table then stops and asks
         plan.note_reported(paid_at)
-    if plan.was_paid and not plan.has_ids and time.time() - paid_at > RETRIES_S:
+    if abs(now - earlier_at) > RETRIES_S:  # a time in the future comes from a wrong clock, and tells nothing
+        what = "was paid" if plan.was_paid else "is paid now, but was begun"
         raise Refused(
             "repeated-late",
-            f"this table was paid over {RETRIES_S // 3_600} hours ago, up to block {plan.last_block():,}. Nothing was "
-            "sent now. If this command is a retry, nothing is left to do; to pay the table once more, add --again "
-            "once, and give future tables an --id",
+            f"this table {what} over {RETRIES_S // 3_600} hours ago.{' Nothing was sent now.' * plan.was_paid} If this "
+            "command is a retry, nothing is left to do; to pay the whole table once more, add --again once, and give "
+            "future tables an --id",
         )
     if plan.was_paid:
         again = "use a new --id" + " and --ignore-column id" * bool(plan.lines[0].payment.id)
@@ -242,13 +251,16 @@ async def _refuse_doubts(
             origin = origin or "by another wallet, key or program"
         unfinished = "; that table is not finished" * (earlier.origin == "unfinished")
         payee = "" if earlier.purpose.payee == line.to.address else f" to {checksum_address(earlier.purpose.payee)}"
+        verb = "signed" if earlier.hash in past.lost else "paid"
         return readable(
             f"line {line.payment.line}, {show(line.payment.wei)} to {line.to.name}: {show(earlier.purpose.wei)} was "
-            f"already paid{payee} {origin or 'by this wallet'}, as {earlier.hash}, which is "
+            f"already {verb}{payee} {origin or 'by this wallet'}, as {earlier.hash}, which is "
             f"{past.place_of(earlier.hash)}{when}{unfinished}"
         )
 
     print_notes([described(*doubt) for doubt in doubts])
+    if any(earlier.origin == "unfinished" for _, earlier in doubts):
+        print_notes(["An unfinished table raises such doubts until --again is given together with --drop-unfinished."])
     plan.note_listed()
     so_far = f"{sent:,} transactions were sent before this was seen" if sent else "Nothing was sent now"
     skip = "If the earlier payments were for these rows, add --skip-doubtful all, which pays only the other rows"

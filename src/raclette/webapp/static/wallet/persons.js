@@ -6,8 +6,14 @@ import { Item } from "./history.js";
 import { can, knownName, session } from "./session.js";
 
 const RECOVERIES_MAX = 100;
-// Addresses whose reads share a request.
-const ADDRESSES_AT_ONCE = 8;
+// Reads that share a request.
+const READS_AT_ONCE = 8;
+
+/** @type {<T>(values: T[], read: (value: T) => Promise<unknown>) => Promise<void>} */
+export async function readEach(values, read) {
+  for (let start = 0; start < values.length; start += READS_AT_ONCE)
+    await Promise.all(values.slice(start, start + READS_AT_ONCE).map(read));
+}
 
 /** @param {string} first */
 async function presentAddress(first) {
@@ -33,10 +39,7 @@ export async function personsIn(payments, wanted) {
   const asked = [...peers].filter(peer => !wanted.includes(peer) && names.has(knownName(peer)));
   /** @type {Map<string | null, string>} */
   const present = new Map();
-  for (let start = 0; start < asked.length; start += ADDRESSES_AT_ONCE) {
-    const part = asked.slice(start, start + ADDRESSES_AT_ONCE);
-    await Promise.all(part.map(async peer => present.set(peer, await presentAddress(peer))));
-  }
+  await readEach(asked, async peer => present.set(peer, await presentAddress(peer)));
   return item => present.get(item.peer) ?? item.peer ?? "";
 }
 

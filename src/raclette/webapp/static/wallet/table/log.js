@@ -9,13 +9,14 @@ import { logKey } from "../unfinished-tables.js";
  * @import {Item} from "../history.js"
  * @typedef {object} Log
  * @property {Record<string, string[]>} ids Those for which a payment counts, by its hash, the latest last.
- * @property {string[]} dismissed The hashes of payments that were for something else.
+ * @property {Record<string, string[]>} dismissed By a payment's hash, the ids for which it was not meant.
+ * @property {Record<string, string>} kept By id, the key under which its table was last kept.
  * @property {Record<string, number>} unfinished By id, the chain's height before its table was begun.
  */
 
 const keyOfLog = () => logKey(session.key.address);
 /** @type {() => Log} */
-const emptyLog = () => ({ ids: {}, dismissed: [], unfinished: {} });
+const emptyLog = () => ({ ids: {}, dismissed: {}, kept: {}, unfinished: {} });
 
 /** @returns {Promise<Log>} */
 export const readLog = async () => (await cache.load(keyOfLog())) ?? emptyLog();
@@ -36,11 +37,15 @@ export function countFor(log, hash, id) {
  * @param {Log} log
  * @param {Item} payment
  * @param {string[]} ids
+ * @param {string[]} wanted The ids of the table in question.
  * @returns {import("./reconcile.js").Origin}
  */
-export function originOf(log, { hash, peer, amount }, ids) {
-  if (log.dismissed.includes(hash)) return "dismissed";
-  if (Object.hasOwn(log.unfinished, ids.at(-1) ?? "")) return "unfinished";
+export function originOf(log, { hash, peer, amount }, ids, wanted) {
+  const [id, dismissedFor] = [ids.at(-1) ?? "", log.dismissed[hash] ?? []];
+  // That a payment was not meant for one table says nothing of its own, unless that one is dropped.
+  const isAnswered = storage.load(log.kept[id]) ? dismissedFor.some(one => wanted.includes(one)) : dismissedFor.length;
+  if (id in log.unfinished && !isAnswered) return "unfinished";
+  if (dismissedFor.length) return "dismissed";
   // Release 0.27 stored the last payment of each amount to each account, if the user had given it an id.
   const isOwn = hash in log.ids || storage.load(`table/${session.key.address}/${peer}/${-amount}`) === hash;
   return isOwn ? "settled" : "foreign";

@@ -4,7 +4,7 @@ import { refuseIfBehind } from "../../lib/horizon.js";
 import { unsettled, WAITING } from "../../lib/outbox.js";
 import { call, Unreachable } from "../../lib/rpc.js";
 import { signTransaction } from "../../lib/transactions.js";
-import { personsIn, sentByFormerKeys } from "../persons.js";
+import { personsIn, readEach, sentByFormerKeys } from "../persons.js";
 import { refresh, session } from "../session.js";
 import { markOf, oldRowId, tableId } from "./ids.js";
 import { originOf, readLog } from "./log.js";
@@ -18,8 +18,6 @@ import { grouped } from "./reconcile.js";
  * @typedef {Paid & {item: Item}} Earlier
  */
 
-// Transactions whose reads share a request.
-const READ_AT_ONCE = 8;
 // Release 0.27 sent a payee's rows in the order 1, 10, 11, 2, so an interruption leaves gaps among the ordinals.
 const OLD_GAPS_MAX = 100;
 
@@ -66,8 +64,7 @@ export class Past {
     past.#unidentified = past.#payments.filter(
       item => present.has(item) && !(item.hash in past.log.ids) && wanted.has(past.#personOf(item)),
     );
-    for (let start = 0; start < past.#unidentified.length; start += READ_AT_ONCE)
-      await Promise.all(past.#unidentified.slice(start, start + READ_AT_ONCE).map(item => past.#fetch(item)));
+    await readEach(past.#unidentified, item => past.#fetch(item));
     return past;
   }
 
@@ -85,13 +82,20 @@ export class Past {
 
   /**
    * Return the payments, the oldest first.
+   * @param {string[]} wanted The ids of the table.
    * @returns {Earlier[]}
    */
-  payments() {
+  payments(wanted) {
     return this.#payments.map(item => {
       const found = this.#found.get(item.hash);
       const ids = this.log.ids[item.hash] ?? (found ? [found] : []);
-      return { item, payee: this.#personOf(item), value: -item.amount, ids, origin: originOf(this.log, item, ids) };
+      return {
+        item,
+        payee: this.#personOf(item),
+        value: -item.amount,
+        ids,
+        origin: originOf(this.log, item, ids, wanted),
+      };
     });
   }
 

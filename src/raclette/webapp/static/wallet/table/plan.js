@@ -5,13 +5,14 @@ import { Unreachable } from "../../lib/rpc.js";
 import { dateTime, t } from "../../lib/texts.js";
 import { findRecipient, remember } from "../contacts.js";
 import { preparePayment } from "../pay.js";
+import { readEach } from "../persons.js";
 import { learnName, session, submit } from "../session.js";
 import { dropTable } from "../unfinished-tables.js";
 import { compareRows, markOf, Rounds, rowId, tableId } from "./ids.js";
 import { keepProgress, keepRows, keyOfTable } from "./kept.js";
 import { changeLog, countFor } from "./log.js";
 import { Past } from "./past.js";
-import { reconcile } from "./reconcile.js";
+import { grouped, reconcile } from "./reconcile.js";
 
 /**
  * @import {Outgoing} from "../../lib/outbox.js"
@@ -30,15 +31,13 @@ import { reconcile } from "./reconcile.js";
  * @property {Part[]} parts
  * @property {Earlier[]} payments
  * @property {string} key That of the table while it is unfinished.
+ * @property {Record<string, string>} keptUnder By id, the keys of other tables.
  * @property {number | null} round Null if the user has given the ids.
  * @property {number} height The block of the account's last payment before the plan.
  * @property {number} nonce That of the next payment. Any other shows that the search is outdated.
  * @property {string} genesisHash
  * @property {boolean} isWhole Whether the search has covered all transactions of the account.
  */
-
-// Rows whose reads share a request.
-const ROWS_AT_ONCE = 8;
 
 /** @param {{hash: string, time?: number}} payment */
 export const referenceOf = ({ hash, time }) =>
@@ -57,8 +56,7 @@ async function checkEach(rows, check) {
       if (error instanceof Unreachable) throw error;
       row.problem ??= error.message;
     });
-  for (let start = 0; start < rows.length; start += ROWS_AT_ONCE)
-    await Promise.all(rows.slice(start, start + ROWS_AT_ONCE).map(checked));
+  await readEach(rows, checked);
 }
 
 /**
@@ -87,9 +85,11 @@ export async function planTable(table, repeatedRound) {
   else round = judgeRound(past, parts, repeatedRound);
   parts.sort((a, b) => a.line - b.line);
   const { height, nonce, isWhole } = past;
-  const key = keyOfTable(parts.map(part => part.markedAs));
+  const ids = parts.map(part => part.markedAs);
+  const [key, payments] = [keyOfTable(ids), past.payments(ids)];
+  const keptUnder = past.log.kept;
   const { genesisHash } = session.chain;
-  return { table, parts, payments: past.payments(), key, round, height, nonce, genesisHash, isWhole };
+  return { table, parts, payments, key, keptUnder, round, height, nonce, genesisHash, isWhole };
 }
 
 /**
@@ -115,7 +115,7 @@ export const missingParts = parts => parts.filter(part => !part.paidBy);
 function judge(past, parts, ids) {
   const rows = parts.map(({ address, value, markedAs }) => ({ payee: address, value, id: markedAs }));
   if (ids === "rows") past.searchRows(rows);
-  const payments = past.payments();
+  const payments = past.payments(rows.map(row => row.id));
   const begun = Math.min(...rows.map(row => past.log.unfinished[row.id] ?? Infinity));
   const begunAt = payments.filter(({ item }) => (item.block ?? 0) <= begun).length;
   for (const [at, { state, payment }] of reconcile(rows, payments, ids, begunAt).entries()) {
@@ -158,21 +158,32 @@ export function answer(part, { isPaid }) {
  * Log the table as unfinished, with the payments that count for it and the user's answers.
  * @param {Plan} plan
  */
-function logBegun({ parts, payments, height }) {
+function logBegun({ parts, payments, key, height }) {
   const counted = new Set(parts.flatMap(part => part.paidBy?.hash ?? []));
   const repeated = missingParts(parts).filter(part => part.earlier);
-  const payees = new Set(repeated.map(part => part.address));
-  // Further payments of unfinished tables would raise the same doubt about those rows.
-  const further = payments.filter(one => one.origin === "unfinished" && payees.has(one.payee));
-  const dismissed = [...repeated.flatMap(part => part.earlier ?? []), ...further].map(one => one.item.hash);
+  const earlierTo = grouped(payments, one => one.payee);
   return changeLog(log => {
     for (const { markedAs, paidBy, earlier, value } of parts) {
       log.unfinished[markedAs] ??= height;
+      log.kept[markedAs] = key;
       if (!paidBy || earlier?.item !== paidBy || earlier.value !== value) continue;
       log.ids[paidBy.hash] ??= earlier.ids;
       countFor(log, paidBy.hash, markedAs);
     }
-    log.dismissed = [...new Set([...log.dismissed, ...dismissed.filter(hash => !counted.has(hash))])];
+    for (const { address, markedAs, earlier } of repeated) {
+      // Further payments would raise the same doubt about the row.
+      const further = earlierTo
+        .get(address)
+        ?.filter(
+          one =>
+            one.origin === "unfinished" ||
+            one.ids.includes(markedAs) ||
+            (one.item.block ?? 0) > log.unfinished[markedAs],
+        );
+      for (const { item } of [earlier ?? [], further ?? []].flat())
+        if (!counted.has(item.hash))
+          log.dismissed[item.hash] = [...new Set([...(log.dismissed[item.hash] ?? []), markedAs])];
+    }
   });
 }
 
@@ -197,7 +208,10 @@ const noteProgress = ({ key, table, parts }) =>
 export async function finish(plan) {
   await logBegun(plan);
   await changeLog(log => {
-    for (const { markedAs } of plan.parts) delete log.unfinished[markedAs];
+    for (const { markedAs } of plan.parts) {
+      delete log.unfinished[markedAs];
+      delete log.kept[markedAs];
+    }
   });
   dropTable(plan.key);
 }

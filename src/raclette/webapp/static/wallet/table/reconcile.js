@@ -62,10 +62,10 @@ export function reconcile(rows, payments, ids, begunAt = payments.length) {
   const equal = suspects(unexplained.toReversed(), trusted);
   judgeOpenRows("doubtful", row => equal.get(purposeOf(row))?.shift());
   if (ids !== "single") {
-    const listed = used();
+    const [listed, later] = [used(), new Set(payments.slice(begunAt))];
     const edited = unexplained
       .filter(payment => !listed.has(payment) && payment.origin !== "dismissed")
-      .filter(payment => payment.origin === "unfinished" || carriesId(payment));
+      .filter(payment => payment.origin === "unfinished" || later.has(payment) || carriesId(payment));
     const byPayee = new Map(edited.map(payment => [payment.payee, payment]));
     judgeOpenRows("doubtful", row => byPayee.get(row.payee));
   }

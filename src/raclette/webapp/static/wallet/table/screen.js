@@ -11,7 +11,7 @@ import { lookalikeWarning } from "../recipients.js";
 import { follow, notify, session } from "../session.js";
 import { dropTable } from "../unfinished-tables.js";
 import { compareRows, nameIn, normalId } from "./ids.js";
-import { keptTable, keyOfTable } from "./kept.js";
+import { keptTable } from "./kept.js";
 import {
   answer,
   begin,
@@ -126,7 +126,9 @@ async function check(screen, repeatedRound) {
 async function showNext(screen, plan) {
   if (plan.parts.some(part => part.doubt)) return showDoubts(screen, plan);
   if (!(await checkMissing(plan))) return showProblems(screen, plan.parts);
-  if (!missingParts(plan.parts).length) await end(screen, plan);
+  // A look at only the paid rows of an unfinished table does not finish it.
+  const isPart = (storage.load(plan.key)?.all ?? 0) > plan.parts.length;
+  if (!missingParts(plan.parts).length && !isPart) await end(screen, plan);
   showPlan(screen, plan);
 }
 
@@ -134,9 +136,11 @@ async function showNext(screen, plan) {
  * Drop the unfinished tables that this one continues under other ids or addresses.
  * @type {(screen: Screen, plan: Plan) => void}
  */
-function dropReplaced({ replaces }, { key, parts }) {
-  const skipped = parts.flatMap(part => (part.paidBy && part.earlier?.origin === "unfinished" ? part.earlier.ids : []));
-  for (const other of new Set([replaces, ...skipped.map(id => keyOfTable([id]))]))
+function dropReplaced({ replaces }, { key, keptUnder, parts }) {
+  const skipped = parts.flatMap(part =>
+    part.earlier?.origin === "unfinished" && part.earlier.item === part.paidBy ? part.earlier.ids : [],
+  );
+  for (const other of new Set([replaces, ...skipped.map(id => keptUnder[id])]))
     if (other && other !== key) dropTable(other);
 }
 
