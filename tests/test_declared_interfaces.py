@@ -52,6 +52,7 @@ ENGINE_LOOKUPS = {
 # Files that look up or assign ledger members by name, or test a ledger against a protocol outside the contract.
 LEDGER_LOOKUPS = {
     "src/raclette/chain/ledger.py": "`optional_members`",
+    "src/raclette/ledgers/kept_values.py": "finds the helper objects that an action names",
     "src/raclette/rpc/lookup.py": "`ContractLedger` has types of the EVM, which the contract cannot import",
 }
 # The contract's protocols, each a group of its optional members.
