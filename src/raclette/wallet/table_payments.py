@@ -153,8 +153,9 @@ class TablePayer:
         """If a deleted row has left a nonce unused before the last one, spend it on an empty payment to the payer."""
         if (nonce := self._past.sent.next_nonce) is None or last_nonce is None or nonce >= last_nonce:
             return []
-        fields = {"chain_id": self._chain.chain_id, "nonce": nonce, "value": 0, "max_fee": self._price}
-        sent = Sent(sign_transaction(UniqueSigner(self._key), to=self._key.address, data=b"", **fields), nonce)
+        signer, chain_id = UniqueSigner(self._key), self._chain.chain_id
+        raw = sign_transaction(signer, chain_id=chain_id, nonce=nonce, to=signer.address, value=0, max_fee=self._price)
+        sent = Sent(raw, nonce)
         return [sent] if await self._send(sent, [], None, fee_max) else []
 
     async def _sign_spend(self, rows: Sequence[Row]) -> Sent | None:
