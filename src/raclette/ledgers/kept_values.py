@@ -45,9 +45,9 @@ def kept_value(ledger: str) -> str:
         for function in by_name[name]:
             reached += sorted((_names_in(function.tree) & by_name.keys()).difference(reached))
     functions = [function for name in reached for function in by_name[name]]
-    lasting = _lasting_classes(functions, module.make_ledger)
+    long_lived = _long_lived_classes(functions, module.make_ledger)
     for function in functions:
-        for line, what in _caches_in(function, module.make_ledger, is_self_lasting=function.class_name in lasting):
+        for line, what in _caches_in(function, module.make_ledger, is_self_shared=function.class_name in long_lived):
             return (
                 f"{function.source.name}, line {line}: an action keeps values in {what}, so a restarted node could "
                 "reject the others' blocks; compute them each time, or store them in `book`"
@@ -55,7 +55,7 @@ def kept_value(ledger: str) -> str:
     return ""
 
 
-def _lasting_classes(functions: Sequence[_Function], ledger: type) -> set[str]:
+def _long_lived_classes(functions: Sequence[_Function], ledger: type) -> set[str]:
     """Return the classes whose `self` outlives an action: the ledger's, and those of the objects that are named."""
     classes = {ledger}
     for function in functions:
@@ -72,8 +72,8 @@ def _name_of(node: ast.AST) -> str:
     return node.id if isinstance(node, ast.Name) else node.attr if isinstance(node, ast.Attribute) else ""
 
 
-def _caches_in(function: _Function, methods: type, *, is_self_lasting: bool) -> Iterator[tuple[int, str]]:
-    """Yield line and name of each memoised function that this one uses, and of each lasting value that it changes."""
+def _caches_in(function: _Function, methods: type, *, is_self_shared: bool) -> Iterator[tuple[int, str]]:
+    """Yield line and name of each memoised function that this one uses, and of each shared value that it changes."""
     tree, variables = function.tree, vars(sys.modules.get(function.source.module, ast))
     nodes = list(ast.walk(tree))
     declared = {name for node in nodes if isinstance(node, ast.Global) for name in node.names}
@@ -87,9 +87,9 @@ def _caches_in(function: _Function, methods: type, *, is_self_lasting: bool) -> 
     fresh -= {argument.arg for argument, default in defaults if not isinstance(default, ast.Constant | None)}
     # So does a second name for such a variable.
     aliases = (node for node in nodes if isinstance(node, ast.Assign) and isinstance(node.value, ast.Name))
-    lasting = [_name_of(node.targets[0]) for node in aliases if _name_of(node.value) not in fresh]
-    fresh -= {name for name in lasting if assigned[name] == 1}
-    if is_self_lasting:
+    shared_aliases = [_name_of(node.targets[0]) for node in aliases if _name_of(node.value) not in fresh]
+    fresh -= {name for name in shared_aliases if assigned[name] == 1}
+    if is_self_shared:
         fresh.discard("self")
     for node in nodes:
         if not isinstance(node, ast.expr):

@@ -120,15 +120,15 @@ class AccountTransactions:
         if await self._places(list(vouching)) != vouching:
             log.append(unconfirmed_from=first)
             log.read()
-        asked = [
+        maybe_executed = [
             key
             for key, sent in own.items()
             if key not in log.final and key not in pending
             if sent["nonce"] is None or self.next_nonce is None or sent["nonce"] < self.next_nonce
         ]
-        places = await self._places(asked)
+        places = await self._places(maybe_executed)
         if self.gap:  # the node does not list its mempool
-            absent = [key for key in asked if key not in places]
+            absent = [key for key in maybe_executed if key not in places]
             found = await self._client.call_each("eth_getTransactionByHash", [[key] for key in absent])
             pending.update({key: self.decoded(own[key]) for key, one in zip(absent, found, strict=True) if one})
         if final := [[key, *place] for key, place in places.items() if place[0] <= final_height]:

@@ -16,10 +16,7 @@ from raclette.primitives.keys import AccountKey
 from raclette.store.unique_signer import UniqueSigner
 from raclette.wallet import coins, operations
 from raclette.wallet.client import RpcClient
-from raclette.wallet.payment_ids import (
-    ROWS_PER_SPEND,
-    mark_of,
-)
+from raclette.wallet.payment_ids import ROWS_PER_SPEND, mark_of
 from raclette.wallet.pending_transactions import INCLUSION_TIMEOUT_S, Sent, condition_in
 from raclette.wallet.pruned_nodes import first_in, pruning_note
 from raclette.wallet.reconciliation import Row
@@ -111,9 +108,8 @@ class TablePayer:
                         f"({str(error).partition(':')[0]}). It may be paid: repeat the command when the node has "
                         f"caught up, and its blocks are final{pruning_note(first_in(self._past.status))}",
                     ) from None
-                self._past.log.append(
-                    abandoned=sent["hash"]
-                )  # its nonce is free, and the next transaction competes for it
+                # Its nonce is free, and the next transaction competes for it.
+                self._past.log.append(abandoned=sent["hash"])
         return bool(lost)
 
     async def _send_window(self, fee_max: int) -> list[Sent]:

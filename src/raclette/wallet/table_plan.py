@@ -10,13 +10,7 @@ from raclette.primitives.errors import Refused
 from raclette.wallet.account_past import AccountPast
 from raclette.wallet.account_transactions import Earlier
 from raclette.wallet.names import Recipient
-from raclette.wallet.payment_ids import (
-    Rounds,
-    command_id,
-    name_in,
-    table_id,
-    table_of_old_row,
-)
+from raclette.wallet.payment_ids import Rounds, command_id, name_in, table_id, table_of_old_row
 from raclette.wallet.payment_tables import Payment
 from raclette.wallet.reconciliation import Ids, Paid, Purpose, Row, reconcile
 from raclette.wallet.send_records import RETRIES_S, stored_ids, transactions_in
