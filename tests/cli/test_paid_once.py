@@ -26,6 +26,7 @@ from raclette.wallet.client import RpcClient
 from raclette.wallet.payment_ids import Rounds, command_id, mark_of
 from raclette.wallet.send_records import Record
 from raclette.wallet.signing_log import SigningLog
+from raclette.wallet.table_payments import TablePayer
 
 pytestmark = pytest.mark.slow
 PAYEES = [checksum_address(bytes([number]) * 20) for number in range(0x21, 0x27)]
@@ -298,6 +299,16 @@ def test_answer_about_one_table_leaves_an_unfinished_one_doubtful_until_it_is_dr
     assert pay(shell, "--id", "May").code == (0 if drops else REFUSED)
 
 
+@on_bank
+def test_skip_that_is_left_over_from_the_last_round_counts_none_of_its_payments(chain, shell, monkeypatch):
+    write_table()
+    with killed_at(monkeypatch, SigningLog, "note_signed", 3):
+        assert pay(shell).code == 137
+    Path("wages.csv").write_text(Path("wages.csv").read_text().replace(",6", ",7"))
+    assert [pay(shell).code, pay(shell, "--skip-doubtful", "all").code] == [REFUSED, 0]
+    assert (pay(shell, "--skip-doubtful", "all", "--again").code, balances(shell)) == (0, [2, 4, 6, 8, 10, 14])
+
+
 @contextmanager
 def transactions_lost(monkeypatch):
     """Let the node acknowledge transactions without keeping them, and the command die when it begins to wait."""
@@ -325,6 +336,25 @@ def test_nonce_of_a_lost_and_deleted_row_is_filled(chain, shell, monkeypatch):
         assert pay(shell, "--id", "may").code == 137
     Path("wages.csv").write_text(Path("wages.csv").read_text().replace(f"{PAYEES[1]},2\n", ""))
     assert (pay(shell, "--id", "may").code, balances(shell)) == (0, [1, 0, 3, 4, 5, 6])
+
+
+@on_bank
+def test_skipped_row_is_paid_once_its_earlier_payment_has_lost_its_nonce(chain, shell, monkeypatch):
+    Path("wages.csv").write_text(f"{PAYEES[0]},1\n{PAYEES[1]},2")
+    with transactions_lost(monkeypatch):
+        assert pay(shell, "--id", "may").code == 137
+    Path("wages.csv").write_text(f"{PAYEES[0]},5\n{PAYEES[1]},2")
+    resend_lost = TablePayer._resend_lost
+
+    async def after_a_rival(payer):
+        if not chain.backend.head.number:
+            chain.submit(sign_transfer(sample_key(0), chain_id=CHAIN_ID, nonce=0, to=bytes([0x31]) * 20, value=1))
+            chain.mine(final=True)
+            return True
+        return await resend_lost(payer)
+
+    monkeypatch.setattr(TablePayer, "_resend_lost", after_a_rival)
+    assert (pay(shell, "--id", "may", "--skip-doubtful", "1").code, balances(shell)[:2]) == (0, [5, 2])
 
 
 @on_bank

@@ -114,7 +114,7 @@ def test_page_sends_nothing_for_wrong_row_or_too_little_money(payer, proxy):
     assert proxy.sent == []
 
 
-def interrupt(network, proxy, payer, received, table_id=""):
+def interrupt(network, proxy, payer, received, table_id="", rows=ROWS):
     """Reload the page after it has paid both rows of sample-1, and has lost the answer for the second."""
     submissions = itertools.count(1)
 
@@ -124,7 +124,7 @@ def interrupt(network, proxy, payer, received, table_id=""):
         return result
 
     proxy.changes["eth_sendRawTransaction"] = lose_later_answers
-    preview(payer, ROWS, "Total 10.00", table_id=table_id)
+    preview(payer, rows, "Total 10.00", table_id=table_id)
     payer.use("Pay 10.00", "Rows paid: 1 of 4")
     eventually(lambda: received() == [500, 0, 0], "the row whose answer is lost")
     payer.reload()
@@ -161,6 +161,16 @@ def test_unfinished_table_is_shown_after_a_reload_and_continued_with_one_button(
     payer.use("Pay 5.00", "Rows paid: 4 of 4", "Done")
     assert received() == [500, 200, 300]
     assert "is not finished" not in payer.text()
+
+
+def test_table_that_is_finished_under_other_ids_is_no_longer_offered(network, proxy, payer, received):
+    rows = "name;amount;id\nsample-1;1;001\nsample-1;4;002\nsample-2;2;003\nsample-3;3;004"
+    interrupt(network, proxy, payer, received, rows=rows)
+    preview(payer, rows.replace(";00", ";").replace(";2;", ";2.50;"), "2 rows may be paid already")
+    payer.use(SKIP_THEM, "Still to pay 5.50")
+    payer.use("Pay 5.50", "Rows paid: 4 of 4", "Done")
+    payer.use("Done", "Activity")
+    assert (received(), "is not finished" in payer.text()) == ([500, 250, 300], False)
 
 
 def test_table_and_request_count_the_keys_before_a_recovery(network, tmp_path):
