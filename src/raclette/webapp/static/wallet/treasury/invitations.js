@@ -84,6 +84,7 @@ export function openInvite() {
     const batch = { time: session.chain.time, tickets: labels.map(newTicket) };
     const until = batch.time + Number(days) * DAY_S;
     const names = repeated(labels).join(", ");
+    const mayHaveAmounts = labels.some(label => /[ ,]\d+$/.test(label));
     await preview(opened, action("invite", value, until, ...addressesOf(batch.tickets)), {
       label: t("Create {count} invitation|Create {count} invitations", { count: labels.length }),
       effect: t("Each link admits the first person who uses it. The starting money then comes from the reserve."),
@@ -92,7 +93,10 @@ export function openInvite() {
         [t("For all together"), money(total)],
         [t("Valid until"), dateTime(until)],
       ],
-      warnings: names && banner("warn", t("These would get a second invitation: {names}", { names })),
+      warnings: [
+        names && banner("warn", t("These would get a second invitation: {names}", { names })),
+        !value && mayHaveAmounts && banner("warn", t("A number after a name is no amount. Nobody gets starting money.")),
+      ],
       check: () => keepBatch(batch),
       next: minorForm(t("Show the invitations"), () => showBatch(opened, batch)),
     });
