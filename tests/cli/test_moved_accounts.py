@@ -45,6 +45,17 @@ def test_move_keeps_a_suspension(old_chain, shell, export):
     assert int(genesis.alloc[THIEF]["balance"]) == ETHER
 
 
+def test_validator_without_a_beneficiary_warns_that_its_fees_are_lost(tmp_path, monkeypatch, shell):
+    monkeypatch.chdir(tmp_path)
+    assert shell("new", "network", "shop", "--hosts", "127.0.0.1", "--protocol", "pbft").code == 0
+    settings = Path("shop/shop-1/node.toml")
+    ports = {"RACLETTE_NETWORK__LISTEN": "127.0.0.1:0", "RACLETTE_RPC__LISTEN": "127.0.0.1:0"}
+    assert "node.beneficiary" not in shell("node", "--config", str(settings), "--check", **ports).err
+    settings.write_text(settings.read_text().replace("\nbeneficiary =", "\n# beneficiary ="))
+    checked = shell("node", "--config", str(settings), "--check", **ports)
+    assert (checked.code, "node.beneficiary is not set" in checked.err) == (0, True)
+
+
 def test_miner_is_paid_at_an_account_of_its_wallet_and_needs_one(tmp_path, monkeypatch, shell):
     monkeypatch.chdir(tmp_path)
     Path("customers.csv").write_text(f"address,balance (coins)\n{MEMBER},10\n")

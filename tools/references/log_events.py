@@ -105,6 +105,7 @@ _MEANINGS = {
     "uncaught-exception": "A thread or finaliser raised an exception, in a JSON log.",
     "undelivered": "The tracker gave up delivering an announcement.",
     "genesis-doubtful": "The genesis file has a misread address or storage word, or an account whose key is public.",
+    "fees-lost": "An active node lacks `node.beneficiary`, so any fees of its blocks go to the zero address.",
     "unsafe-genesis": "A genesis parameter has a risky value; `what` names the risk and a safe value.",
     "validator-found": "The node learned a validator's address.",
     "watch-failed": "The health check raised an exception. The node continues.",

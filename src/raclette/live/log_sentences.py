@@ -40,6 +40,7 @@ _SENTENCES = {
     "`disconnect({peer_name!r})`.",
     "transactions-removed": "A fork removed transactions that cannot be executed now: {count}, the first is 0x{first}.",
     "for-study-only": "{why}",
+    "fees-lost": "{why}",
     "unsafe-genesis": "{what}",
     "genesis-doubtful": "{what}",
 }

@@ -270,12 +270,13 @@ async def prepare_process(
             if disk.running_pid is None:
                 _warn_if_outdated(store, read_metadata(config.node.data_dir, identity.genesis_hash))
             node = open_node(core_config, store)
-        is_unnamed = "beneficiary" not in config.node.model_fields_set
-        if active and is_unnamed and node.engine.reward(node.chain.head.number + 1):
-            raise ConfigError(
-                "node.beneficiary: not set, so this node's rewards would be lost; name an account of yours, or set "
-                "node.active = false to only follow the chain"
-            )
+        if active and "beneficiary" not in config.node.model_fields_set:
+            if node.engine.reward(node.chain.head.number + 1):
+                raise ConfigError(
+                    "node.beneficiary: not set, so this node's rewards would be lost; name an account of yours, or set "
+                    "node.active = false to only follow the chain"
+                )
+            _log.warning("fees-lost", why="node.beneficiary is not set, so nobody gets the fees of this node's blocks")
         # Apply the data folder's *resets*: changes of validators that the operators order without a vote.
         resets = follow_resets(node, config.node.data_dir)
         transport = TlsTransport(
