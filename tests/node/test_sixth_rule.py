@@ -446,3 +446,13 @@ def test_honest_peer_on_a_slow_line_takes_over_headers_that_it_would_have_sent_t
     world.sync._peers[HONEST].note_headers_time(request.download.count_asked, 2 * SECOND)
     overtakes = [world.sync._choice.has_faster(request.asked + age * SECOND, request, (), ()) for age in (3, 5)]
     assert overtakes == [False, True]
+
+
+@pytest.mark.parametrize("last", [b"stranger", b"us"])
+def test_many_light_validators_get_no_more_turns_than_their_seats(last):
+    light = [bytes([number]) for number in range(6)]
+    downloads = validator_among({b"us": 5, HONEST: 12, **dict.fromkeys(light, 1)}).sync._downloads
+    downloads._turn_peer = last
+    turns = [downloads._next_peer([*light, HONEST, b"stranger"]) for _ in range(1_000)]
+    assert 1.7 < turns.count(HONEST) / sum(map(turns.count, light)) < 2.3
+    assert (b"stranger" in turns) == (last == b"us")

@@ -32,6 +32,7 @@ from operator import attrgetter
 
 from raclette.chain.header import Header
 from raclette.engine.contract import ChainView, Engine
+from raclette.node.sync.draws import draw_peer
 from raclette.node.sync.effects import Ask, Penalise
 from raclette.node.sync.header_download import HeaderDownload, border_test_of
 from raclette.node.sync.limits import SyncLimits
@@ -336,7 +337,7 @@ class DownloadScheduler:
         was_meagre = bool(last) and self._turn_gain < HEADERS_FIRST
         is_validator_next = last not in validators and (was_meagre or self._patience.votes())
         if is_validator_next and (preferred := [peer for peer in candidates if peer in validators]):
-            return self._random.choice(preferred)
+            return draw_peer(self._random, preferred, validators)
         if self._productive_peer != last and self._productive_peer in candidates and self._random.chance(1, 2):
             return self._productive_peer
-        return self._random.choice(candidates)
+        return draw_peer(self._random, candidates, validators)

@@ -8,6 +8,7 @@ is asked in each *pace*. RELAY-n are rules of spec/relay.md, and times are in na
 from collections.abc import Callable, Mapping
 
 from raclette.engine.contract import ChainView, Engine
+from raclette.node.sync.draws import draw_peer
 from raclette.node.sync.fetches import Fetches
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.named_blocks import NON_VALIDATORS, NamedBlock, NamedBlocks
@@ -143,7 +144,7 @@ class FetchStarter:
         if not untried or len(block.asked) >= self._limits.fetch_peers_max:
             return None
         validators = self._patience.seats()
-        return self._random.choice([peer for peer in untried if peer in validators] or untried)
+        return draw_peer(self._random, [peer for peer in untried if peer in validators] or untried, validators)
 
     def _free_peers(self, now: int) -> list[bytes]:
         """Return the peers that can begin a fetch.
