@@ -91,7 +91,7 @@ def test_node_without_the_past_stops_only_a_wallet_that_has_not_made_it(chain, s
     wage = ("send", PAYEES[0], "9", "--id")
     assert [shell(*wage, month).code for month in ("may", "june")] == [0, 0]
     assert "the node cannot tell" in shell.refusal(REFUSED, *wage, "may", "--wallet", "laptop")
-    assert shell(*wage, "july", "--again", "--wallet", "laptop").code == 0
+    assert [shell(*wage, "july", "--again", "--wallet", "laptop").code for _ in range(2)] == [REFUSED, 0]
     assert shell(*wage, "august", "--wallet", "laptop").code == 0
     assert balances(shell)[0] == 36
 
@@ -354,7 +354,8 @@ def test_skipped_row_is_paid_once_its_earlier_payment_has_lost_its_nonce(chain, 
         return await resend_lost(payer)
 
     monkeypatch.setattr(TablePayer, "_resend_lost", after_a_rival)
-    assert (pay(shell, "--id", "may", "--skip-doubtful", "1").code, balances(shell)[:2]) == (0, [5, 2])
+    assert [pay(shell, "--id", "may", "--skip-doubtful", "1").code for _ in range(2)] == [REFUSED, 0]
+    assert balances(shell)[:2] == [5, 2]
 
 
 @on_bank

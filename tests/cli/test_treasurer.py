@@ -33,6 +33,7 @@ from raclette.primitives.units import ETHER
 from raclette.wallet.account_transactions import described, fields_of
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
+from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.signing_log import SigningLog
 
 pytestmark = pytest.mark.slow
@@ -58,7 +59,7 @@ class Treasurer:
         self.numbers, self.nonces = count(1), Counter()
         self.wages = [self._new_wage() for _ in range(self.draw.randint(2, 5))]
         self.signed, self.signed_before, self.ticks_left = {}, set(), 0
-        self._give_wallets()
+        self.give_wallets()
         self._intercept(monkeypatch)
 
     def genesis(self):
@@ -74,7 +75,7 @@ class Treasurer:
     def _new_wage(self):
         return Wage(self.draw.choice(PAYEES), self.draw.randint(1, 3), next(self.numbers))
 
-    def _give_wallets(self):
+    def give_wallets(self):
         for folder in ("office", "laptop"):
             shutil.rmtree(folder, ignore_errors=True)
             Wallet(Path(folder)).keep(PAYER, self.keys[PAYER], PASSPHRASE)
@@ -147,6 +148,7 @@ class Treasurer:
         rows = done.json if done.out else []
         doubts = [row for row in rows if row["state"] in ("doubtful", "id taken")]
         if doubts:
+            self.was_asked = True
             assert "--skip-doubtful" in done.err
             assert all(re.search(rf"line {row['line']}, .*{row['hash']}", done.err) for row in doubts)
             # A table without ids stays last month's until that is finished.
@@ -159,8 +161,13 @@ class Treasurer:
             assert "Omit --again" in done.err
         return None if done.code == 0 else ()
 
+    def left_over(self):
+        """Return options from the shell's history, which answer no question of this month."""
+        choices = [(), ("--skip-doubtful", "all")] + [("--again",)] * (self.ids != "none")
+        return () if self.was_asked else self.draw.choice(choices)
+
     def pay(self, *, is_killed):
-        options = ()
+        options = self.left_over()
         self.ticks_left = self.draw.randint(1, 3 * len(self.wages) + 4) if is_killed else 0
         for _ in range(STEPS_OF_ADVICE_MAX):
             if (done := self.run(*options)).code == KILLED:
@@ -218,24 +225,32 @@ class Treasurer:
         person = self.draw.choice((*PAYEES, *[PAYER] * (2 * self.travels)))
         if self.ledger != "community":
             return
+        self.replace_key(person)
+        if person == PAYER:
+            self.give_wallets()
+
+    def replace_key(self, person):
+        """Recover a person's account, and return the claim."""
         old, new = self.keys[person], AccountKey(self.draw.randbytes(32))
         self._act(self.keys[ADMIN], Recover(old.address, new.address, None))
-        self._act(new, Claim(old.address, new.public_key))
         self.keys[person], self.person_of[new.address] = new, person
-        if person == PAYER:
-            self._give_wallets()
+        return self._act(new, Claim(old.address, new.public_key))
 
     def _act(self, key, action):
         fields = {"chain_id": CHAIN_ID, "nonce": self.nonces[key.address], "to": RESERVE, "value": 0}
         self.nonces[key.address] += 1
-        self.world.submit(sign_transaction(key, **fields, data=encode_action(*words_of(action))))
+        self.world.submit(raw := sign_transaction(key, **fields, data=encode_action(*words_of(action))))
         for _ in range(2):
             self.world.mine(final=True)
+        return Sent(raw, fields["nonce"])
+
+    def begin_month(self, month):
+        self.month, self.digits, self.signed_before = month, 3, set(self.signed)
+        self.was_finished = self.has_edited_paid = self.was_asked = False
+        self.spellings_used, self.reduced = set(), Counter()
 
     def pay_month(self, month):
-        self.month, self.digits, self.signed_before = month, 3, set(self.signed)
-        self.was_finished = self.has_edited_paid = False
-        self.spellings_used, self.reduced = set(), Counter()
+        self.begin_month(month)
         actions = self.edit, self.extend, self.resave, self.retype, self.change_wallet, self.revive, self.recover
         for _ in range(self.draw.randint(1, 3)):
             self.pay(is_killed=True)

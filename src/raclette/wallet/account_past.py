@@ -5,7 +5,7 @@ and each payee is named by its present address.
 """
 
 from collections import defaultdict
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +18,7 @@ from raclette.wallet.account_transactions import AccountTransactions, Earlier
 from raclette.wallet.chain_facts import status_of
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
-from raclette.wallet.payment_ids import MarkSearch, name_in
+from raclette.wallet.payment_ids import MarkSearch, is_round, name_in
 from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.pruned_nodes import first_in
 from raclette.wallet.reconciliation import Origin, Paid, Row, Verdict, reconcile
@@ -39,7 +39,8 @@ class AccountPast:
 
     `transactions` has all of them by hash. Those in `lost` are rows that this wallet has signed and the node lacks;
     another node may still execute them. Those in `replaceable` can be ruled out by the next transaction, which takes
-    their nonce or their first coin. `found` has the ids that the log lacks, by hash.
+    their nonce or their first coin. Those in `unconfirmed` may be in a pruned block. `found` has the ids that the log
+    lacks, by hash.
     """
 
     def __init__(self, client: RpcClient, key: AccountKey, wallet: Path, chain: Request) -> None:
@@ -50,6 +51,7 @@ class AccountPast:
         self.transactions: dict[str, Earlier] = {}
         self.lost: set[str] = set()
         self.replaceable: set[str] = set()
+        self.unconfirmed: set[str] = set()
         self.found: dict[str, str] = {}
         self._recorded: dict[str, Sent] = {}
         self._former_keys: list[bytes] = []
@@ -79,25 +81,44 @@ class AccountPast:
             await self._follow_recoveries(lost.values())
         self.transactions, self.lost = (self._of_former_keys or {}) | self.sent.known | lost, set(lost)
         self.replaceable = {key for key, one in lost.items() if len(lost) == 1 and await self._is_replaceable(one)}
+        self.unconfirmed = await self._maybe_pruned(lost)
 
     async def _is_replaceable(self, lost: Earlier) -> bool:
         if not isinstance(lost.fields, Spend):
             return bool(lost.sent["nonce"] == self.sent.next_nonce)
-        return (
-            await self._client.call("raclette_query", "output", ["0x" + lost.fields.coins[0].outpoint.hex()])
-            is not None
-        )
+        return not await self._is_used(lost)
+
+    async def _is_used(self, lost: Earlier) -> bool:
+        """Return whether some transaction has used its nonce, or its first coin."""
+        if not isinstance(lost.fields, Spend):
+            return bool((lost.sent["nonce"] or 0) < (self.sent.next_nonce or 0))
+        outpoint = "0x" + lost.fields.coins[0].outpoint.hex()
+        return await self._client.call("raclette_query", "output", [outpoint]) is None
+
+    async def _maybe_pruned(self, lost: Mapping[str, Earlier]) -> set[str]:
+        """Return the hashes of those whose nonce or first coin was used by a transaction that the node has pruned."""
+        if not lost or not first_in(self.status):
+            return set()
+        shown = {used for one in self.sent.known.values() for used in _inputs_of(one)}
+        return {key for key, one in lost.items() if _inputs_of(one)[0] not in shown and await self._is_used(one)}
 
     async def _follow_recoveries(self, lost: Iterable[Earlier]) -> None:
         from raclette.wallet.treasury import claimed_by, present_addresses
 
         if self._of_former_keys is None:
             self._of_former_keys, sent = {}, self.sent
-            while old := next(filter(None, map(claimed_by, sent.known.values())), None):
+            absent = self.log.signed.keys() - sent.known.keys() - self.log.abandoned
+            pruned = await self._maybe_pruned({key: sent.decoded(self.log.signed[key]) for key in absent})
+            executed = [*sent.known.values(), *(sent.decoded(self.log.signed[key])._replace(block=0) for key in pruned)]
+            while old := next(filter(None, map(claimed_by, executed)), None):
                 log = SigningLog(self.wallet, self.chain.genesis, old)
+                log.read()
                 sent = AccountTransactions(self._client, old, self.chain.chain_id, log)
                 await sent.refresh(self.status, {})
                 self._former_keys.append(old)
+                executed = list(sent.known.values())
+                # The rounds of a table without ids are counted for each key.
+                self.found |= {key: one for key, one in log.ids.items() if not is_round(name_in(one))}
                 self._of_former_keys |= {key: one for key, one in sent.known.items() if one.block is not None}
                 self._former_gap = self._former_gap or sent.gap
         sent_all = (*self._of_former_keys.values(), *self.sent.known.values(), *lost)
@@ -190,7 +211,7 @@ class AccountPast:
         `again` says that an equal payment was for something else.
         """
         state, payment = await self.look_up(sent, payment_id)
-        self.refuse_other_accounts([self._row_of(sent, payment_id)])
+        self.refuse_other_accounts([row := self._row_of(sent, payment_id)])
         if payment is not None:
             where = f"{payment.hash}, which is {self.place_of(payment.hash)}"
             if state == "paid":
@@ -199,9 +220,9 @@ class AccountPast:
                 advice = "Nothing was sent now; use another --id only if you want to send one more transaction"
                 raise Refused("id-taken", f"--id {name_in(payment_id)} has sent other contents as {where}. {advice}")
             # An earlier key's marks cannot be tested, so `again` may be left over from the command that has paid.
-            is_unseen = payment.hash in (self._of_former_keys or ()) and payment.reference not in self.log.listed
+            is_unseen = payment.hash in (self._of_former_keys or ()) and payment.question(row) not in self.log.listed
             if not again or is_unseen:
-                self.log.append(listed=[payment.reference])
+                self.log.append(listed=[payment.question(row)])
                 is_own = payment.origin == "unfinished"
                 origin = "for an unfinished table" if is_own else "and this wallet has no record of it"
                 raise Refused(
@@ -209,7 +230,7 @@ class AccountPast:
                     f"the account has already sent an equal transaction, {where}, {origin}. Nothing was sent now. "
                     f"If that was for something else, {'repeat it with' if again else 'add'} --again",
                 )
-        self.require_whole(again=again)
+        self.require_whole(payment_id, again=again)
 
     async def look_up(self, sent: Sent, payment_id: str) -> Verdict:
         """Refresh, and reconcile a transaction of the wallet as a table of one row."""
@@ -222,10 +243,11 @@ class AccountPast:
         purpose = self.sent.decoded(sent).purposes[0]  # any further output is the change
         return Row(purpose._replace(payee=self.person_of(purpose.payee)), payment_id)
 
-    def require_whole(self, *, again: bool) -> None:
+    def require_whole(self, payment_id: str, *, again: bool) -> None:
         """Raise Refused if the node hides a transaction of the account that this wallet has not signed.
 
-        With `again`, the user vouches for all transactions so far, which the wallet remembers.
+        With `again` after such a refusal of this id, the user vouches for all transactions so far, which the wallet
+        remembers. Before the refusal, the option may be left over, or answer another question.
         """
         log, next_nonce = self.log, self.sent.next_nonce
         if not (gap := self.sent.gap or self._former_gap):
@@ -238,14 +260,23 @@ class AccountPast:
             unasked = log.nonces.keys() - log.abandoned - (set() if first_in(self.status) else log.signed.keys())
             is_whole = (shown | {log.nonces[key] for key in unasked}).issuperset(range(log.checked, next_nonce))
             is_whole = is_whole and not (self._former_gap and not log.checked)
-        if not is_whole and not again:
+        if not is_whole and not (again and payment_id in log.warned):
+            log.append(warned=payment_id)
             raise Refused(
                 "past-unknown",
                 f"another wallet may have paid this already, and the node cannot tell: {gap}. Nothing was sent "
-                "now. Use a node with the whole history and its index, or add --again if it has not been paid",
+                f"now. Use a node with the whole history and its index, or {'repeat it with' if again else 'add'} "
+                "--again if it has not been paid",
             )
         if not is_whole and next_nonce is not None:
             log.append(checked=next_nonce)
+
+
+def _inputs_of(transaction: Earlier) -> list[int | bytes | None]:
+    """Return what no second transaction can use: its coins, or its nonce."""
+    if isinstance(transaction.fields, Spend):
+        return [coin.outpoint for coin in transaction.fields.coins]
+    return [transaction.sent["nonce"]]
 
 
 def _used_by(account: bytes, payment_id: str) -> Refused:

@@ -171,6 +171,8 @@ class AccountTransactions:
             if (cursor := page["next"]) is None or (self.next_nonce is None and not self._listed.isdisjoint(listed)):
                 break
         self._listed |= listed
+        if missing and not self.gap:
+            self.gap = f"it does not list the account's transaction with the nonce {missing[-1]:,}"
 
     async def _page(self, account: str, cursor: str | None) -> Any:
         """Return a page of the index. A busy node indexes slowly by itself, but each request advances it."""

@@ -51,6 +51,10 @@ class Paid(NamedTuple):
         """A text that identifies it."""
         return f"{self.hash}:{self.output}"
 
+    def question(self, row: Row) -> tuple[str, str, int]:
+        """Return a key for the question whether it was meant for a row. An answer holds for no other id or amount."""
+        return self.reference, row.id, row.purpose.wei
+
 
 class Verdict(NamedTuple):
     """A row's state, and the payment that causes it; None only if the row is unpaid."""

@@ -11,9 +11,10 @@ The log is the file `waiting/signed/KEY`. Each line is a JSON object with `forma
 | `unconfirmed_from` | a node has contradicted `final`, which no longer holds from this block on |
 | `begun`, `height` | the ids of a table that is being paid, and the chain's height before it |
 | `adopted`, `dismissed` | [payment, id] for other payments that count for that table, and for those that do not |
-| `skipped` | [payment, id, wei] for the rows that the user has skipped because of a payment of another amount |
+| `skipped` | [payment, id, wei] for the rows that the user has skipped for an unconfirmed or unequal payment |
 | `finished`, `at` | the ids of a table that was reported as paid, or was dropped, and the time of its last payment |
-| `listed` | the payments that a command has shown as doubts |
+| `listed` | [payment, id, wei] for the rows that a command has shown as doubtful |
+| `warned` | an id under which a command has said that the node hides transactions |
 | `checked` | the user has confirmed that no hidden transaction below this nonce was made under an id |
 
 Release 0.27 wrote format 1 to `signed/KEY`: `hash` and `nonce`, `checked`, and `reported` for a finished round.
@@ -51,7 +52,8 @@ class SigningLog:
         self.adopted = defaultdict[str, list[str]](list)  # a payment's further ids, the latest last
         self.dismissed = defaultdict[str, set[str]](set)  # the ids for which a payment was not meant
         self.skipped: set[tuple[str, str, int]] = set()
-        self.listed: set[str] = set()
+        self.listed: set[tuple[str, str, int]] = set()
+        self.warned: set[str] = set()
         self.unfinished: dict[str, int] = {}  # by id, the height at which its table was begun
         self.finished: dict[str, float] = {}  # by id, in seconds since 1970
         self.checked = 0
@@ -100,13 +102,17 @@ class SigningLog:
         for payment, payment_id in entry.get("dismissed", ()):
             self.dismissed[payment].add(payment_id)
         self.skipped.update((payment, payment_id, wei) for payment, payment_id, wei in entry.get("skipped", ()))
-        self.listed.update(entry.get("listed", ()))
+        self.listed.update((payment, payment_id, wei) for payment, payment_id, wei in entry.get("listed", ()))
+        if "warned" in entry:
+            self.warned.add(entry["warned"])
         for payment_id in entry.get("finished", ()):
             self.unfinished.pop(payment_id, None)
             self.finished[payment_id] = entry["at"]
         if "reported" in entry:
             self.reported.add(entry["reported"])
-        self.checked = max(self.checked, entry.get("checked", 0))
+        if "checked" in entry:
+            self.checked = max(self.checked, entry["checked"])
+            self.warned.clear()
 
     def _take_signed(self, transaction_hash: str, entry: dict[str, Any]) -> None:
         self.nonces[transaction_hash] = entry["nonce"]

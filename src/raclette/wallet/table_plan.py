@@ -15,8 +15,10 @@ from raclette.wallet.payment_tables import Payment
 from raclette.wallet.reconciliation import Ids, Paid, Purpose, Row, reconcile
 from raclette.wallet.send_records import RETRIES_S, stored_ids, transactions_in
 
-type LineState = Literal["not paid", "doubtful", "id taken", "skipped", "pending", "failed", "paid", "paid before"]
-IN_DOUBT: tuple[LineState, ...] = ("doubtful", "id taken")
+type LineState = Literal[
+    "not paid", "doubtful", "id taken", "unconfirmed", "skipped", "pending", "failed", "paid", "paid before"
+]
+IN_DOUBT: tuple[LineState, ...] = ("doubtful", "id taken", "unconfirmed")
 DONE: tuple[LineState, ...] = ("paid", "paid before", "skipped")
 
 
@@ -100,7 +102,7 @@ class TablePlan:
         self.was_paid = self.is_done()
         self._answer(answers)
         if self.in_state("not paid") and not self.in_state(*IN_DOUBT):
-            self.past.require_whole(again=answers.again)
+            self.past.require_whole(self.rows[0].id, again=answers.again)
 
     async def _begin_round(self, records: dict[str, Path], *, again: bool) -> None:
         rounds = Rounds((line.to.address, line.payment.wei, line.payment.message) for line in self.lines)
@@ -167,12 +169,14 @@ class TablePlan:
         verdicts = reconcile(rows, self._payments, self._kind, self._begun_at())
         for line, row, (state, payment) in zip(self.lines, rows, verdicts, strict=True):
             number, line.earlier = line.payment.line, payment
-            if payment is not None and state == "paid":
+            if payment is not None and state == "paid" and payment.hash not in past.unconfirmed:
                 line.state = self._progress_of(past.transactions[payment.hash])
             elif number in self._skipped:
                 line.state, line.earlier = "skipped", self._skipped[number]
-            elif payment is not None and (payment.reference, row.id, row.purpose.wei) in self._log.skipped:
+            elif payment is not None and payment.question(row) in self._log.skipped:
                 line.state, self._skipped[number] = "skipped", payment
+            elif state == "paid":
+                line.state = "unconfirmed"
             elif payment is None or (number in self._repeated and payment.reference in self._dismissed):
                 line.state, line.earlier = "not paid", None
             else:
@@ -194,14 +198,15 @@ class TablePlan:
 
     def _answer(self, answers: Answers) -> None:
         """Apply the answers to the lines in doubt. `note_begun` logs them."""
-        for line in self.lines:
+        for line, row in zip(self.lines, self.rows, strict=True):
             number, earlier = line.payment.line, line.earlier
             if earlier is None or line.state not in IN_DOUBT:
                 continue
-            # The option may be left over from the round before, whose payments cannot pay this one.
-            if number in answers.skipped and not (self._is_next_round and earlier.origin == "settled"):
+            # An option that precedes its question may be left over from an earlier command.
+            was_asked = earlier.question(row) in self._log.listed
+            if number in answers.skipped and was_asked:
                 line.state, self._skipped[number] = "skipped", earlier
-            elif answers.again and line.state == "doubtful" and self._is_answerable(earlier):
+            elif answers.again and line.state == "doubtful" and (was_asked or self._is_bygone(earlier)):
                 line.state = "not paid"
                 self._repeated.add(number)
                 self._dismissed.add(earlier.reference)
@@ -221,21 +226,18 @@ class TablePlan:
             )
             self._dropped = {one.ids[-1] for one in answered} - ids
 
-    def _is_answerable(self, earlier: Paid) -> bool:
-        """Return whether `again` can be meant for this payment, which it can always once the user has seen it.
+    def _is_bygone(self, earlier: Paid) -> bool:
+        """Return whether this wallet has reported a payment: as the table's last round, or over `RETRIES_S` ago.
 
-        Before that, the option may be left over from the command that has made the payment. It is then trusted only
-        for what this wallet has reported: as the table's last round, or over `RETRIES_S` ago.
+        An `again` is then not left over from the command that has made it.
         """
-        if earlier.reference in self._log.listed:
-            return True
         finished_at = self._log.finished.get(earlier.ids[-1], 0) if earlier.ids else 0
         return earlier.origin == "settled" and (self._is_next_round or time.time() - finished_at > RETRIES_S)
 
     def note_listed(self) -> None:
-        """Remember that the user has seen the doubts, so that `again` is an answer to them."""
-        doubts = (line.earlier for line in self.in_state("doubtful"))
-        self._log.append(listed=[one.reference for one in doubts if one is not None])
+        """Remember that the user has seen the doubts, so that the next command's options answer them."""
+        doubts = (pair for pair in zip(self.lines, self.rows, strict=True) if pair[0].state in IN_DOUBT)
+        self._log.append(listed=[line.earlier.question(row) for line, row in doubts if line.earlier])
 
     def last_block(self) -> int:
         """Return the highest block with a payment of the table; 0 if there is none."""
@@ -249,6 +251,7 @@ class TablePlan:
     def unsettled(self) -> list[Earlier]:
         """Return the transactions without a block that count for a line, by nonce."""
         hashes = {line.earlier.hash for line in self.in_state("pending", "skipped") if line.earlier}
+        hashes -= self.past.unconfirmed
         waiting = (one for key in hashes if (one := self.past.transactions.get(key)) and one.block is None)
         return sorted(waiting, key=lambda one: one.age)
 
@@ -258,8 +261,8 @@ class TablePlan:
         for line, row in zip(self.lines, self.rows, strict=True):
             if (one := line.earlier) is None or line.state == "not paid":
                 continue
-            if one.purpose != row.purpose:
-                skipped.append((one.reference, row.id, row.purpose.wei))
+            if one.purpose != row.purpose or one.hash in self.past.unconfirmed:
+                skipped.append(one.question(row))
             elif one.ids[-1:] != (row.id,) or one.origin == "foreign":
                 adopted.append((one.reference, row.id))
         references = self._dismissed - {one.reference for one in self._skipped.values()}

@@ -263,7 +263,14 @@ async def _refuse_doubts(
         print_notes(["An unfinished table raises such doubts until --again is given together with --drop-unfinished."])
     plan.note_listed()
     so_far = f"{sent:,} transactions were sent before this was seen" if sent else "Nothing was sent now"
-    skip = "If the earlier payments were for these rows, add --skip-doubtful all, which pays only the other rows"
+    skip = "If the earlier payments were for these rows, repeat with --skip-doubtful all, which pays only the others"
+    if unconfirmed := plan.in_state("unconfirmed"):
+        problem = f"line {_in_order(unconfirmed)[0].payment.line} may be paid in a block that the node has pruned"
+        raise Refused(
+            "outcome-unknown",
+            f"{problem}. {so_far}. Use a node that keeps that block. Or give --skip-doubtful the lines of such rows, "
+            "and pay separately any that its receiver has not got",
+        )
     if taken := plan.in_state("id taken"):
         problem = f"line {_in_order(taken)[0].payment.line}: its id has sent other contents"
         raise Refused("id-taken", f"{problem}. {so_far}. {skip}; to pay a listed row as well, give it a new id")

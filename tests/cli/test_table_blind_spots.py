@@ -1,0 +1,128 @@
+"""A table is paid once, although an option is left over from an earlier command, or the node lacks part of the past."""
+
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from cli.shell import PASSPHRASE, MiningBackend, serve
+from cli.test_paid_once import PAYEES, balances, chain, killed_at, on_bank, pay, transactions_lost, write_table
+from cli.test_treasurer import PAYER, Treasurer, Wage
+from raclette.chain.presets import sample_key
+from raclette.cli.accounts import table_payments
+from raclette.cli.output import REFUSED
+from raclette.node.horizon import Horizon
+from raclette.wallet import sending
+from raclette.wallet.account_transactions import AccountTransactions
+from raclette.wallet.folder import Wallet
+from raclette.wallet.signing_log import SigningLog
+
+__all__ = ["chain"]
+pytestmark = pytest.mark.slow
+SKIP = ("--skip-doubtful", "all")
+
+
+def hide_from_index(monkeypatch, below):
+    async def page(*arguments, original=AccountTransactions._page):
+        found = await original(*arguments)
+        kept = [at for at, one in enumerate(found["transactions"]) if int(one["blockNumber"], 16) >= below]
+        return found | {key: [found[key][at] for at in kept] for key in ("transactions", "receipts")}
+
+    monkeypatch.setattr(AccountTransactions, "_page", page)
+
+
+def prune(world, monkeypatch):
+    """Let the node forget all transactions so far, and all states before its head."""
+    backend, locate = world.backend, world.backend.locate
+    world.mine(final=True)
+    backend.first = first = backend.head.number
+    backend.locate = lambda key: found if (found := locate(key)) and found.header.number >= first else None
+    hide_from_index(monkeypatch, first)
+    monkeypatch.setattr(sending, "RECENT_BLOCKS", 0)
+
+
+def test_left_over_skip_counts_no_payment_that_was_not_listed_for_this_table(chain, shell):
+    write_table()
+    assert pay(shell, "--id", "june", wallet="laptop").code == 0
+    assert pay(shell, "--id", "other").code == REFUSED
+    assert [pay(shell, "--id", "july", *options).code for options in (SKIP, ["--again"])] == [REFUSED, 0]
+    assert balances(shell) == [2, 4, 6, 8, 10, 12]
+
+
+@on_bank
+def test_left_over_skip_reaches_no_row_that_was_added_since(chain, shell):
+    for rows, codes in [([1], [0]), ([2], [REFUSED, 0]), ([2, 3], [REFUSED])]:
+        Path("wages.csv").write_text("\n".join(f"{PAYEES[0]},{coins}" for coins in rows))
+        assert [pay(shell, "--id", "may", *SKIP).code for _ in codes] == codes
+
+
+@on_bank
+def test_left_over_again_reaches_no_payment_that_was_listed_for_another_table(chain, shell, monkeypatch):
+    write_table()
+    with killed_at(monkeypatch, SigningLog, "note_signed", 2):
+        assert pay(shell, "--id", "may", "--again").code == 137
+    assert pay(shell, "--id", "expenses").code == REFUSED
+    assert (pay(shell, "--id", "May", "--again").code, balances(shell)) == (REFUSED, [1, 0, 0, 0, 0, 0])
+
+
+@on_bank
+@pytest.mark.parametrize("options", [(), ("--again",)])
+def test_index_that_omits_transactions_stops_the_table(chain, shell, monkeypatch, options):
+    write_table()
+    assert pay(shell, "--id", "may", wallet="laptop").code == 0
+    hide_from_index(monkeypatch, below=100)
+    refused = pay(shell, "--id", "may", *options)
+    assert (refused.code, "nonce 5" in refused.err, balances(shell)) == (REFUSED, True, [1, 2, 3, 4, 5, 6])
+
+
+@on_bank
+@pytest.mark.parametrize(("doubt", "count"), [("", 6), ("it has no peers", 1)])
+def test_node_that_may_be_behind_gets_one_row_at_a_time(chain, shell, monkeypatch, doubt, count):
+    chain.backend.host_info = lambda: {"horizon": Horizon(0, 0, 0, doubt).to_json()}
+    write_table()
+    with transactions_lost(monkeypatch):
+        assert pay(shell, "--id", "may").code == 137
+    log = SigningLog(Path("wallet"), "0x" + chain.backend.genesis.hash.hex(), sample_key(0).address)
+    log.read()
+    assert len(log.rows) == count
+
+
+def test_table_whose_first_rows_are_pruned_is_finished_by_skipping_them(chain, shell, monkeypatch):
+    Path("wages.csv").write_text(f"{PAYEES[0]},1")
+    with killed_at(monkeypatch, table_payments, "wait_for_outcome", 1):
+        assert pay(shell, "--id", "may").code == 137
+    prune(chain, monkeypatch)
+    write_table()
+    for _ in range(2):
+        refused = pay(shell, "--id", "may", "--again", "--json")
+        assert (refused.code, refused.json[0]["state"]) == (REFUSED, "unconfirmed")
+    assert [pay(shell, "--id", "may", *options).code for options in (SKIP, ())] == [0, 0]
+    assert balances(shell) == [1, 2, 3, 4, 5, 6]
+
+
+@pytest.fixture
+def recovered(shell, tmp_path, monkeypatch):
+    """Yield a treasurer whose old key has paid May in the wallet `office`, and whose new key is not yet in use."""
+    monkeypatch.chdir(tmp_path)
+    treasurer = Treasurer(0, shell, monkeypatch)
+    treasurer.ledger, treasurer.ids, treasurer.wages = "community", "table", [Wage("ann", 2, 1)]
+    with contextmanager(serve)(backend=MiningBackend(treasurer.genesis())) as treasurer.world:
+        shell.env["RACLETTE_RPC"] = treasurer.world.url
+        treasurer.begin_month("may")
+        assert treasurer.run().code == 0
+        treasurer.claim = treasurer.replace_key(PAYER)
+        yield treasurer
+
+
+def test_old_keys_log_tells_that_an_edited_row_is_paid(recovered):
+    Wallet(Path("office")).keep("new", recovered.keys[PAYER], PASSPHRASE)
+    recovered.wages[0].coins = 3
+    assert recovered.run("--from", "new").json[0]["state"] == "doubtful"
+
+
+def test_pruned_claim_of_this_wallet_still_hides_the_old_keys_payments(recovered, monkeypatch):
+    recovered.give_wallets()
+    genesis = "0x" + recovered.world.backend.genesis.hash.hex()
+    SigningLog(Path("office"), genesis, recovered.keys[PAYER].address).note_signed(recovered.claim, None)
+    prune(recovered.world, monkeypatch)
+    assert "the node cannot tell" in recovered.run().err
