@@ -152,6 +152,7 @@ def test_repeated_again_starts_no_round_after_one_that_ended_unseen(chain, shell
 def test_begun_table_stops_at_a_row_that_was_paid_otherwise_since(chain, shell, monkeypatch):
     write_table()
     assert shell("send", PAYEES[3], "4").code == 0  # before the table, so the user decides that once
+    assert pay(shell, "--again").code == REFUSED
     with killed_at(monkeypatch, SigningLog, "note_signed", 3):
         assert pay(shell, "--again").code == 137
     assert shell("send", PAYEES[4], "5").code == 0

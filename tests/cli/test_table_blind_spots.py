@@ -8,7 +8,6 @@ import pytest
 from cli.shell import PASSPHRASE, MiningBackend, serve
 from cli.test_paid_once import PAYEES, balances, chain, killed_at, on_bank, pay, transactions_lost, write_table
 from cli.test_treasurer import PAYER, Treasurer, Wage
-from raclette.chain.presets import sample_key
 from raclette.cli.accounts import table_payments
 from raclette.cli.output import REFUSED
 from raclette.node.horizon import Horizon
@@ -75,16 +74,39 @@ def test_index_that_omits_transactions_stops_the_table(chain, shell, monkeypatch
     assert (refused.code, "nonce 5" in refused.err, balances(shell)) == (REFUSED, True, [1, 2, 3, 4, 5, 6])
 
 
-@on_bank
-@pytest.mark.parametrize(("doubt", "count"), [("", 6), ("it has no peers", 1)])
-def test_node_that_may_be_behind_gets_one_row_at_a_time(chain, shell, monkeypatch, doubt, count):
-    chain.backend.host_info = lambda: {"horizon": Horizon(0, 0, 0, doubt).to_json()}
+def test_node_that_may_be_behind_gets_only_what_competes_for_a_nonce_unasked(chain, shell):
+    chain.backend.host_info = lambda: {"horizon": Horizon(0, 0, 0, "it has no peers").to_json()}
     write_table()
+    assert [pay(shell, "--id", "may", "--again").code for _ in range(2)] == [REFUSED, 0]
+    single = shell("send", PAYEES[0], "9", "--id", "bill")
+    assert single.code == (REFUSED if chain.backend.ledger.name == "coins" else 0)
+
+
+@on_bank
+@pytest.mark.parametrize("options", [("--again",), ("--id", "may", "--again")])
+def test_left_over_again_repeats_no_row_that_was_paid_by_hand(chain, shell, monkeypatch, options):
+    write_table()
+    with killed_at(monkeypatch, SigningLog, "note_signed", 2):
+        assert pay(shell, *options).code == 137
+    assert shell("send", PAYEES[2], "3").code == 0
+    assert (pay(shell, *options).code, balances(shell)) == (REFUSED, [1, 0, 3, 0, 0, 0])
+
+
+@on_bank
+def test_remembered_skip_covers_no_equal_row_that_was_added_since(chain, shell):
+    for rows, options, code in [([1], (), 0), ([2], (), REFUSED), ([2], SKIP, 0), ([2], (), 0), ([2, 2], (), REFUSED)]:
+        Path("wages.csv").write_text("\n".join(f"{PAYEES[0]},{coins}" for coins in rows))
+        assert pay(shell, "--id", "may", *options).code == code
+
+
+def test_lost_row_is_replaced_at_a_pruned_node_that_has_its_rival(chain, shell, monkeypatch):
+    prune(chain, monkeypatch)
+    Path("wages.csv").write_text(f"{PAYEES[0]},1")
+    assert shell("send", PAYEES[1], "1").code == 0
     with transactions_lost(monkeypatch):
         assert pay(shell, "--id", "may").code == 137
-    log = SigningLog(Path("wallet"), "0x" + chain.backend.genesis.hash.hex(), sample_key(0).address)
-    log.read()
-    assert len(log.rows) == count
+    assert shell("send", PAYEES[1], "2").code == 0
+    assert (pay(shell, "--id", "may").code, balances(shell)[0]) == (0, 1)
 
 
 def test_table_whose_first_rows_are_pruned_is_finished_by_skipping_them(chain, shell, monkeypatch):
@@ -117,6 +139,16 @@ def recovered(shell, tmp_path, monkeypatch):
 def test_old_keys_log_tells_that_an_edited_row_is_paid(recovered):
     Wallet(Path("office")).keep("new", recovered.keys[PAYER], PASSPHRASE)
     recovered.wages[0].coins = 3
+    assert recovered.run("--from", "new").json[0]["state"] == "doubtful"
+
+
+def test_old_keys_unfinished_table_raises_a_doubt_under_any_id(recovered):
+    old_key = Wallet(Path("office")).find(PAYER).address
+    log = SigningLog(Path("office"), "0x" + recovered.world.backend.genesis.hash.hex(), old_key)
+    log.read()
+    log.append(begun=list(log.finished), height=0)
+    Wallet(Path("office")).keep("new", recovered.keys[PAYER], PASSPHRASE)
+    recovered.ids, recovered.wages[0].coins = "none", 3
     assert recovered.run("--from", "new").json[0]["state"] == "doubtful"
 
 

@@ -257,6 +257,24 @@ def test_page_stops_at_a_history_that_lacks_transactions(network, proxy, payer):
     assert proxy.sent == []
 
 
+def test_page_offers_nothing_again_that_it_has_paid_in_pruned_blocks(network, proxy, payer):
+    request = f"#/pay/{PAYEES[1]}?amount=7.5&ref=0a1b"
+    follow(payer, request)
+    payer.use("Preview", "Pay 7.50")
+    payer.use("Pay 7.50", "Paid")
+    preview(payer, "sample-2,1", "Total 1.00", table_id="may")
+    payer.use("Pay 1.00", "Rows paid: 1 of 1", "Done")
+    proxy.changes["page_activity"] = lambda page: page and page | {"rows": [], "first": -1, "note": "It has pruned."}
+    proxy.changes["eth_getTransactionReceipt"] = lambda _: None
+    payer.reload()
+    payer.sees("Passphrase")
+    payer.enter({"Passphrase": alice_of(network)[1]}, "Balance")
+    preview(payer, "sample-2,1", "has sent rows under this id that are missing", table_id="may")
+    payer.press("Escape")
+    follow(payer, request)
+    payer.use("Preview", "cannot tell whether this is paid already", "Pay a second time")
+
+
 def test_screen_fetches_its_texts_and_reads_translated_titles(network, tmp_path):
     keystore, passphrase = alice_of(network)
     with Reader(tmp_path / "reader", "de") as reader:

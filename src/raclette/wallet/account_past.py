@@ -18,6 +18,7 @@ from raclette.wallet.account_transactions import AccountTransactions, Earlier
 from raclette.wallet.chain_facts import status_of
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
+from raclette.wallet.horizons import horizon_in
 from raclette.wallet.payment_ids import MarkSearch, is_round, name_in
 from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.pruned_nodes import first_in
@@ -57,6 +58,7 @@ class AccountPast:
         self._former_keys: list[bytes] = []
         self._of_former_keys: dict[str, Earlier] | None = None  # None until they are read
         self._former_gap = ""
+        self._left_open: set[str] = set()  # the rows of tables that an earlier key has not finished
         self._persons: dict[bytes, bytes] = {}
 
     async def refresh(self, ids: Container[str] = ()) -> None:
@@ -67,12 +69,15 @@ class AccountPast:
         log.read()
         self.status = await status_of(self._client)
         await self.sent.refresh(self.status, self._recorded)
-        lost = {}
+        lost, height = {}, int(self.status["finalized"]["number"])
+        final = (one for one in self.sent.known.values() if one.block is not None and one.block <= height)
+        spent = {used for one in final for used in _inputs_of(one)} - {None}
         for key, sent in (self._recorded | log.signed).items():
             is_row = key in log.rows and (log.ids[key] in log.unfinished or log.ids[key] in ids)
             if (is_row or key in self._recorded) and key not in self.sent.known and key not in log.abandoned:
                 is_ahead = self.sent.next_nonce is not None and (sent["nonce"] or 0) >= self.sent.next_nonce
-                if not is_ahead and await is_superseded(self._client, self._address, sent):
+                has_rival = not spent.isdisjoint(_inputs_of(self.sent.decoded(sent)))
+                if has_rival or (not is_ahead and await is_superseded(self._client, self._address, sent)):
                     log.append(abandoned=key)
                 else:
                     lost[key] = self.sent.decoded(sent)
@@ -120,6 +125,7 @@ class AccountPast:
                 # The rounds of a table without ids are counted for each key.
                 self.found |= {key: one for key, one in log.ids.items() if not is_round(name_in(one))}
                 self._of_former_keys |= {key: one for key, one in sent.known.items() if one.block is not None}
+                self._left_open |= {key for key in log.rows if log.ids[key] in log.unfinished}
                 self._former_gap = self._former_gap or sent.gap
         sent_all = (*self._of_former_keys.values(), *self.sent.known.values(), *lost)
         payees = {purpose.payee for one in sent_all for purpose in one.purposes} - {b""}
@@ -195,6 +201,8 @@ class AccountPast:
             return "unfinished"
         if dismissed_for:
             return "dismissed"
+        if transaction_hash in self._left_open and self.log.finished.keys().isdisjoint(ids):
+            return "unfinished"
         is_own = transaction_hash in self.log.nonces or reference in self.log.adopted
         return "settled" if is_own or has_record_of(self.wallet, self.chain, transaction_hash) else "foreign"
 
@@ -202,6 +210,8 @@ class AccountPast:
         """Describe where a transaction is, to follow the word "is"."""
         if (block := self.transactions[transaction_hash].block) is not None:
             return f"in block {block:,}"
+        if transaction_hash in self.unconfirmed:
+            return "perhaps in a block that this node has pruned"
         return "signed, but unknown to this node" if transaction_hash in self.lost else "pending"
 
     async def check(self, sent: Sent, payment_id: str, *, again: bool) -> None:
@@ -228,8 +238,9 @@ class AccountPast:
                 raise Refused(
                     "equal-payment",
                     f"the account has already sent an equal transaction, {where}, {origin}. Nothing was sent now. "
-                    f"If that was for something else, {'repeat it with' if again else 'add'} --again",
+                    f"If that was for something else, {_answer(again)}",
                 )
+        self.require_current(payment_id, transactions=1, again=again)
         self.require_whole(payment_id, again=again)
 
     async def look_up(self, sent: Sent, payment_id: str) -> Verdict:
@@ -242,6 +253,21 @@ class AccountPast:
     def _row_of(self, sent: Sent, payment_id: str) -> Row:
         purpose = self.sent.decoded(sent).purposes[0]  # any further output is the change
         return Row(purpose._replace(payee=self.person_of(purpose.payee)), payment_id)
+
+    def require_current(self, payment_id: str, *, transactions: int, again: bool) -> None:
+        """Raise Refused if the node may be behind, unless `again` follows such a refusal of this id.
+
+        One transaction with a nonce is safe there, since it competes with the first one that the node lacks.
+        """
+        note, warning = horizon_in(self.status).note, f"behind {payment_id}"
+        is_safe = not note or (transactions == 1 and self.sent.next_nonce is not None)
+        if not is_safe and not (again and warning in self.log.warned):
+            self.log.append(warned=warning)
+            raise Refused(
+                "past-unknown",
+                f"another wallet may have paid this in a block that the node lacks. {note} Nothing was sent now. Wait "
+                f"until it has caught up, use another node, or {_answer(again)} if it has not been paid",
+            )
 
     def require_whole(self, payment_id: str, *, again: bool) -> None:
         """Raise Refused if the node hides a transaction of the account that this wallet has not signed.
@@ -265,11 +291,14 @@ class AccountPast:
             raise Refused(
                 "past-unknown",
                 f"another wallet may have paid this already, and the node cannot tell: {gap}. Nothing was sent "
-                f"now. Use a node with the whole history and its index, or {'repeat it with' if again else 'add'} "
-                "--again if it has not been paid",
+                f"now. Use a node with the whole history and its index, or {_answer(again)} if it has not been paid",
             )
         if not is_whole and next_nonce is not None:
             log.append(checked=next_nonce)
+
+
+def _answer(has_again: bool) -> str:
+    return "repeat it with --again" if has_again else "add --again"
 
 
 def _inputs_of(transaction: Earlier) -> list[int | bytes | None]:

@@ -14,14 +14,14 @@ The log is the file `waiting/signed/KEY`. Each line is a JSON object with `forma
 | `skipped` | [payment, id, wei] for the rows that the user has skipped for an unconfirmed or unequal payment |
 | `finished`, `at` | the ids of a table that was reported as paid, or was dropped, and the time of its last payment |
 | `listed` | [payment, id, wei] for the rows that a command has shown as doubtful |
-| `warned` | an id under which a command has said that the node hides transactions |
+| `warned` | an id under which a command has said that the node hides transactions, or `behind ID` for its lag |
 | `checked` | the user has confirmed that no hidden transaction below this nonce was made under an id |
 
 Release 0.27 wrote format 1 to `signed/KEY`: `hash` and `nonce`, `checked`, and `reported` for a finished round.
 """
 
 import json
-from collections import defaultdict
+from collections import Counter, defaultdict
 from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
@@ -51,7 +51,7 @@ class SigningLog:
         self.final: dict[str, tuple[int, bool]] = {}
         self.adopted = defaultdict[str, list[str]](list)  # a payment's further ids, the latest last
         self.dismissed = defaultdict[str, set[str]](set)  # the ids for which a payment was not meant
-        self.skipped: set[tuple[str, str, int]] = set()
+        self.skipped = Counter[tuple[str, str, int]]()  # with the number of such rows
         self.listed: set[tuple[str, str, int]] = set()
         self.warned: set[str] = set()
         self.unfinished: dict[str, int] = {}  # by id, the height at which its table was begun
@@ -101,7 +101,7 @@ class SigningLog:
             self.adopted[payment].append(payment_id)
         for payment, payment_id in entry.get("dismissed", ()):
             self.dismissed[payment].add(payment_id)
-        self.skipped.update((payment, payment_id, wei) for payment, payment_id, wei in entry.get("skipped", ()))
+        self.skipped |= Counter((payment, payment_id, wei) for payment, payment_id, wei in entry.get("skipped", ()))
         self.listed.update((payment, payment_id, wei) for payment, payment_id, wei in entry.get("listed", ()))
         if "warned" in entry:
             self.warned.add(entry["warned"])

@@ -16,7 +16,6 @@ from raclette.primitives.keys import AccountKey
 from raclette.store.unique_signer import UniqueSigner
 from raclette.wallet import coins, operations
 from raclette.wallet.client import RpcClient
-from raclette.wallet.horizons import horizon_in
 from raclette.wallet.payment_ids import ROWS_PER_SPEND, mark_of
 from raclette.wallet.pending_transactions import INCLUSION_TIMEOUT_S, Sent, condition_in
 from raclette.wallet.pruned_nodes import first_in, pruning_note
@@ -124,13 +123,11 @@ class TablePayer:
             return [spend] if spend and await self._send(spend, lines, rows[0].id, fee_max) else []
         # Another wallet may have used a nonce since the plan.
         self._past.require_whole(self._plan.rows[0].id, again=False)
-        # If the node may be behind, only its next nonce is sure to compete with the payments that it lacks.
-        size = 1 if horizon_in(self._past.status).note else WINDOW
         queued = {one.sent["nonce"] for one in self._past.sent.known.values() if one.block is None}
         contested = {sent["nonce"] for sent in self._past.log.signed.values()}
         contested |= {self._past.transactions[key].sent["nonce"] for key in self._past.lost}
         taken, signers = list[Sent](), cache(lambda payment_id: UniqueSigner(self._key, mark_of(payment_id)))
-        for nonce, (line, row) in zip(count(self._past.sent.next_nonce), missing[:size]):
+        for nonce, (line, row) in zip(count(self._past.sent.next_nonce), missing[:WINDOW]):
             if nonce in queued:
                 break
             raw = sign_transaction(

@@ -1,5 +1,6 @@
 """The state of each row of a table: `reconciliation` applied to the account's past, and the user's answers."""
 
+import math
 import time
 from collections.abc import Container, Sequence
 from dataclasses import dataclass
@@ -10,7 +11,7 @@ from raclette.primitives.errors import Refused
 from raclette.wallet.account_past import AccountPast
 from raclette.wallet.account_transactions import Earlier
 from raclette.wallet.names import Recipient
-from raclette.wallet.payment_ids import Rounds, command_id, name_in, table_id, table_of_old_row
+from raclette.wallet.payment_ids import Rounds, command_id, is_round, name_in, table_id, table_of_old_row
 from raclette.wallet.payment_tables import Payment
 from raclette.wallet.reconciliation import Ids, Paid, Purpose, Row, reconcile
 from raclette.wallet.send_records import RETRIES_S, stored_ids, transactions_in
@@ -101,7 +102,8 @@ class TablePlan:
         self._planned_height = max((one.block or 0 for one in self.past.transactions.values()), default=0)
         self.was_paid = self.is_done()
         self._answer(answers)
-        if self.in_state("not paid") and not self.in_state(*IN_DOUBT):
+        if (missing := self.in_state("not paid")) and not self.in_state(*IN_DOUBT):
+            self.past.require_current(self.rows[0].id, transactions=len(missing), again=answers.again)
             self.past.require_whole(self.rows[0].id, again=answers.again)
 
     async def _begin_round(self, records: dict[str, Path], *, again: bool) -> None:
@@ -167,13 +169,16 @@ class TablePlan:
         alive = {one.reference for one in self._payments if past.transactions[one.hash].succeeded}
         self._skipped = {number: one for number, one in self._skipped.items() if one.reference in alive}
         verdicts = reconcile(rows, self._payments, self._kind, self._begun_at())
+        skips = self._log.skipped.copy()  # an answer holds for as many rows as it was given for
         for line, row, (state, payment) in zip(self.lines, rows, verdicts, strict=True):
             number, line.earlier = line.payment.line, payment
             if payment is not None and state == "paid" and payment.hash not in past.unconfirmed:
                 line.state = self._progress_of(past.transactions[payment.hash])
             elif number in self._skipped:
                 line.state, line.earlier = "skipped", self._skipped[number]
-            elif payment is not None and payment.question(row) in self._log.skipped:
+                skips[line.earlier.question(row)] -= 1
+            elif payment is not None and skips[payment.question(row)] > 0:
+                skips[payment.question(row)] -= 1
                 line.state, self._skipped[number] = "skipped", payment
             elif state == "paid":
                 line.state = "unconfirmed"
@@ -198,22 +203,25 @@ class TablePlan:
 
     def _answer(self, answers: Answers) -> None:
         """Apply the answers to the lines in doubt. `note_begun` logs them."""
+        begun_at = self._begun_at()
+        later = set(() if begun_at is None else self._payments[begun_at:])
         for line, row in zip(self.lines, self.rows, strict=True):
             number, earlier = line.payment.line, line.earlier
             if earlier is None or line.state not in IN_DOUBT:
                 continue
             # An option that precedes its question may be left over from an earlier command.
             was_asked = earlier.question(row) in self._log.listed
+            is_bygone = not self.has_ids and earlier not in later and self._is_of_past_table(earlier)
             if number in answers.skipped and was_asked:
                 line.state, self._skipped[number] = "skipped", earlier
-            elif answers.again and line.state == "doubtful" and (was_asked or self._is_bygone(earlier)):
+            elif answers.again and line.state == "doubtful" and (was_asked or is_bygone):
                 line.state = "not paid"
                 self._repeated.add(number)
                 self._dismissed.add(earlier.reference)
         # Further payments would raise the same doubt about these lines.
         shown = {line.earlier for line in self.lines}
         payees = {line.earlier.purpose.payee for line in self.lines if line.earlier and line.state == "not paid"}
-        ids, begun_at = {row.id for row in self.rows}, self._begun_at()
+        ids = {row.id for row in self.rows}
         self._dismissed.update(
             one.reference
             for at, one in enumerate(self._payments)
@@ -224,15 +232,15 @@ class TablePlan:
             answered = (
                 one for one in self._payments if one.reference in self._dismissed and one.origin == "unfinished"
             )
-            self._dropped = {one.ids[-1] for one in answered} - ids
+            self._dropped = {one.ids[-1] for one in answered if one.ids} - ids
 
-    def _is_bygone(self, earlier: Paid) -> bool:
-        """Return whether this wallet has reported a payment: as the table's last round, or over `RETRIES_S` ago.
-
-        An `again` is then not left over from the command that has made it.
-        """
-        finished_at = self._log.finished.get(earlier.ids[-1], 0) if earlier.ids else 0
-        return earlier.origin == "settled" and (self._is_next_round or time.time() - finished_at > RETRIES_S)
+    def _is_of_past_table(self, earlier: Paid) -> bool:
+        """Return whether this wallet has reported a payment as paid: in the last round, or over `RETRIES_S` ago."""
+        if earlier.origin != "settled" or not earlier.ids:
+            return False
+        if self._is_next_round and is_round(name_in(earlier.ids[-1])):
+            return True
+        return time.time() - self._log.finished.get(earlier.ids[-1], math.inf) > RETRIES_S
 
     def note_listed(self) -> None:
         """Remember that the user has seen the doubts, so that the next command's options answer them."""

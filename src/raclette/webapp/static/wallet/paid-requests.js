@@ -88,10 +88,12 @@ async function warningFromAttempts(request) {
   const asked = request.value ?? 0n;
   let sum = 0n;
   let time = "";
+  let mayBePruned = false;
   for (const attempt of attemptsAt(request)) {
     const item = [...items(), ...(session.history?.awaited ?? [])].find(one => one.hash === attempt.hash && one.block);
-    const isPaid = item ? item.amount < 0n : Number((await call("eth_getTransactionReceipt", attempt.hash))?.status);
-    if (!isPaid) continue;
+    const receipt = item ? null : await call("eth_getTransactionReceipt", attempt.hash);
+    mayBePruned ||= !item && !receipt && Boolean(session.history?.note);
+    if (!(item ? item.amount < 0n : Number(receipt?.status))) continue;
     sum += BigInt(attempt.value ?? asked);
     time ||= dateTime(item?.time ?? attempt.time);
     if (sum >= asked) return t("You have already paid this request, on {time}.", { time });
@@ -99,5 +101,6 @@ async function warningFromAttempts(request) {
   const earlier = attemptsAt(request).find(attempt => session.history?.isOfEarlierChain(attempt));
   if (earlier)
     return t("You may have paid this request on an earlier chain, on {time}.", { time: dateTime(earlier.time) });
+  if (mayBePruned) return t("Your history is incomplete, so the page cannot tell whether this is paid already.");
   return sum ? t("You have already paid {amount} of this request.", { amount: coins(sum, showPrice(sum)) }) : "";
 }

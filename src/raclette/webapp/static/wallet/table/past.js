@@ -25,6 +25,8 @@ const OLD_GAPS_MAX = 100;
 export class Past {
   nonce = 0;
   isWhole = true;
+  /** @type {Set<string>} The ids of this browser's payments that may be in the missing part of the history. */
+  hiddenIds = new Set();
   /** @type {Item[]} Those of all its keys, the oldest first. */
   #payments = [];
   /** @type {Item[]} The present key's payments to the table's payees whose ids only their marks can tell. */
@@ -57,6 +59,9 @@ export class Past {
     const former = await sentByFormerKeys(own);
     const past = new Past(await readLog());
     Object.assign(past, { nonce, isWhole: own.length >= nonce && former.isWhole });
+    const shown = new Set(own.map(item => item.hash));
+    const hidden = Object.entries(past.log.ids).filter(([hash]) => own.length < nonce && !shown.has(hash));
+    past.hiddenIds = new Set(hidden.flatMap(([, ids]) => ids));
     // A failed transaction has the amount 0.
     past.#payments = [...own, ...former.items].filter(item => item.amount < 0n).reverse();
     past.#personOf = await personsIn(past.#payments, payees);

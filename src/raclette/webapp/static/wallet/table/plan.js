@@ -83,6 +83,13 @@ export async function planTable(table, repeatedRound) {
   if (rows[0].id) judge(past, parts, "rows");
   else if (name) judgeUnder(past, parts, "table", name, name);
   else round = judgeRound(past, parts, repeatedRound);
+  if (missingParts(parts).some(part => past.hiddenIds.has(part.markedAs))) {
+    throw new Error(
+      t(
+        "This browser has sent rows under this id that are missing from your history. Ask the recipients, and pay only the unpaid rows, under a new id.",
+      ),
+    );
+  }
   parts.sort((a, b) => a.line - b.line);
   const { height, nonce, isWhole } = past;
   const ids = parts.map(part => part.markedAs);

@@ -95,7 +95,9 @@ export function openInvite() {
       ],
       warnings: [
         names && banner("warn", t("These would get a second invitation: {names}", { names })),
-        !value && mayHaveAmounts && banner("warn", t("A number after a name is no amount. Nobody gets starting money.")),
+        !value &&
+          mayHaveAmounts &&
+          banner("warn", t("A number after a name is no amount. Nobody gets starting money.")),
       ],
       check: () => keepBatch(batch),
       next: minorForm(t("Show the invitations"), () => showBatch(opened, batch)),
