@@ -260,7 +260,7 @@ class Treasurer:
         self.pay(is_killed=False)
 
 
-@pytest.mark.parametrize("seed", [*range(30), *further(*range(30, 2_000))])
+@pytest.mark.parametrize("seed", [*range(40), *further(*range(40, 2_000))])
 def test_no_person_gets_more_than_the_table_says_and_the_advice_finishes_it(shell, tmp_path, monkeypatch, seed):
     monkeypatch.chdir(tmp_path)
     treasurer = Treasurer(seed, shell, monkeypatch)

@@ -85,7 +85,8 @@ class AccountPast:
         if TREASURY in self.status.get("capabilities", ()):
             await self._follow_recoveries(lost.values())
         self.transactions, self.lost = (self._of_former_keys or {}) | self.sent.known | lost, set(lost)
-        self.replaceable = {key for key, one in lost.items() if len(lost) == 1 and await self._is_replaceable(one)}
+        are_rivals = len({_inputs_of(one)[0] for one in lost.values()}) == 1
+        self.replaceable = {key for key, one in lost.items() if are_rivals and await self._is_replaceable(one)}
         self.unconfirmed = await self._maybe_pruned(lost)
 
     async def _is_replaceable(self, lost: Earlier) -> bool:
