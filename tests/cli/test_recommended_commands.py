@@ -53,6 +53,6 @@ def test_recommended_commands_exist():
     ]
     commands = {(file.name, command) for file in files for text in texts_of(file) for command in COMMAND.findall(text)}
     commands.remove(("memos.js", "memo ${purpose}"))  # the label of a derived key
-    commands.remove(("ids.js", "payment id 0 ${id}"))  # the label of a hash
+    commands.remove(("kept.js", "unfinished table"))  # likewise
     assert len(commands) > 200
     assert not (wrong := sorted(one for one in commands if unknown_in(one[1]))), "\n".join(map(str, wrong))
