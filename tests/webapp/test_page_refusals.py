@@ -140,7 +140,7 @@ def test_invitations_warn_that_a_number_after_a_name_gives_no_money(network, mem
     sign_in(member, network.page, *alice_of(network))
     member.use("Invite members", "Who is invited?")
     member.enter({"Who is invited?": "Anna 20\nBen 30", "Starting money for each": "0"}, "Create 2")
-    assert "Nobody gets starting money" in member.text()
+    assert "The invitations carry no starting money" in member.text()
 
 
 def test_passphrase_of_a_backup_also_locks_the_wallet(network, member):

@@ -97,7 +97,7 @@ export function openInvite() {
         names && banner("warn", t("These would get a second invitation: {names}", { names })),
         !value &&
           mayHaveAmounts &&
-          banner("warn", t("A number after a name is no amount. Nobody gets starting money.")),
+          banner("warn", t("A number after a name is not read as an amount. The invitations carry no starting money.")),
       ],
       check: () => keepBatch(batch),
       next: minorForm(t("Show the invitations"), () => showBatch(opened, batch)),
