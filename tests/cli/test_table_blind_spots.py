@@ -1,16 +1,21 @@
 """A table is paid once, although an option is left over from an earlier command, or the node lacks part of the past."""
 
+import time
 from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from rpc_world import CHAIN_ID
 
 from cli.shell import PASSPHRASE, MiningBackend, serve
 from cli.test_paid_once import PAYEES, balances, chain, killed_at, on_bank, pay, transactions_lost, write_table
 from cli.test_treasurer import PAYER, Treasurer, Wage
+from raclette.chain.genesis import Genesis, even_alloc
+from raclette.chain.presets import sample_key
 from raclette.cli.accounts import table_payments
 from raclette.cli.output import REFUSED
 from raclette.node.horizon import Horizon
+from raclette.primitives.units import ETHER
 from raclette.wallet import sending
 from raclette.wallet.account_transactions import AccountTransactions
 from raclette.wallet.folder import Wallet
@@ -25,6 +30,7 @@ def hide_from_index(monkeypatch, below):
     async def page(*arguments, original=AccountTransactions._page):
         found = await original(*arguments)
         kept = [at for at, one in enumerate(found["transactions"]) if int(one["blockNumber"], 16) >= below]
+        found["nonce"] = 0  # as from a node that is behind
         return found | {key: [found[key][at] for at in kept] for key in ("transactions", "receipts")}
 
     monkeypatch.setattr(AccountTransactions, "_page", page)
@@ -158,3 +164,15 @@ def test_pruned_claim_of_this_wallet_still_hides_the_old_keys_payments(recovered
     SigningLog(Path("office"), genesis, recovered.keys[PAYER].address).note_signed(recovered.claim, None)
     prune(recovered.world, monkeypatch)
     assert "the node cannot tell" in recovered.run().err
+
+
+def test_account_that_begins_with_a_large_nonce_pays_once_unasked(shell, people, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    alloc = {address: entry | {"nonce": 2**60} for address, entry in even_alloc(2, 1_000 * ETHER).items()}
+    genesis = Genesis("pbft", "bank", CHAIN_ID, alloc=alloc, timestamp=int(time.time()))
+    with contextmanager(serve)(backend=MiningBackend(genesis)) as world:
+        shell.env["RACLETTE_RPC"] = world.url
+        write_table()
+        Wallet(Path("laptop")).keep("alice", sample_key(0), PASSPHRASE)
+        assert [pay(shell, "--id", "may", wallet=wallet).code for wallet in ("wallet", "laptop")] == [0, 0]
+        assert balances(shell) == [1, 2, 3, 4, 5, 6]

@@ -5,7 +5,7 @@ nonces, it is read whole.
 """
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import Any, NamedTuple
 
 from raclette.chain.address_index import Place
@@ -149,10 +149,11 @@ class AccountTransactions:
     async def _read_index(self, account: str) -> None:
         """Read pages, newest first, until no nonce is missing; without nonces, up to what an earlier call has read."""
         by_nonce = {one.sent["nonce"]: one for one in self.known.values()}
-        missing = [nonce for nonce in range(self.next_nonce or 0) if nonce not in by_nonce]
+        covered_below = self.next_nonce or 0
+        missing = _highest_missing(by_nonce, at_most=covered_below - 1)
         cursor, listed = None, set[str]()
-        while missing or self.next_nonce is None:
-            if missing and (above := by_nonce.get(missing[-1] + 1)) and above.block is not None:
+        while missing is not None or self.next_nonce is None:
+            if missing is not None and (above := by_nonce.get(missing + 1)) and above.block is not None:
                 start = "0x" + Place(above.block + 1, 0).encode().hex()  # skips the wallet's own transactions
                 cursor = min(cursor or start, start)
             page = await self._page(account, cursor)
@@ -164,15 +165,17 @@ class AccountTransactions:
                         one = self._parsed(transaction)._replace(block=block, succeeded=succeeded)
                         self.known[one.sent["hash"]] = self._indexed[one.sent["hash"]] = one
                         by_nonce[one.sent["nonce"]] = one
-            while missing and missing[-1] in by_nonce:
-                missing.pop()
+                covered_below = min(covered_below, int(page.get("nonce", 0)))
+            if missing is not None:
+                missing = _highest_missing(by_nonce, at_most=missing)
             if first := page.get("first"):
                 self.gap = f"it lacks the blocks before {first:,}"
             if (cursor := page["next"]) is None or (self.next_nonce is None and not self._listed.isdisjoint(listed)):
                 break
         self._listed |= listed
-        if missing and not self.gap:
-            self.gap = f"it does not list the account's transaction with the nonce {missing[-1]:,}"
+        # A nonce that the index covers and lacks has no transaction, like those from before a move to this chain.
+        if missing is not None and missing >= covered_below and not self.gap:
+            self.gap = f"it does not list the account's transaction with the nonce {missing:,}"
 
     async def _page(self, account: str, cursor: str | None) -> Any:
         """Return a page of the index. A busy node indexes slowly by itself, but each request advances it."""
@@ -192,3 +195,7 @@ class AccountTransactions:
             return self.decoded(Sent(read_bytes(transaction["raw"]), nonce=None))
         fields = parse_signed_fields(transaction)
         return described(Sent(encode_transaction(fields), fields.nonce), fields)
+
+
+def _highest_missing(nonces: Container[int | None], *, at_most: int) -> int | None:
+    return next((nonce for nonce in range(at_most, -1, -1) if nonce not in nonces), None)

@@ -40,7 +40,9 @@ from raclette.primitives.hashing import keccak256
 from raclette.rpc.account_history import entries_of, events_of, notes_of
 from raclette.rpc.encoding import encode_each
 from raclette.rpc.index_queries import IndexHit, find, first_block, first_of, short_receipt, transfers_json, up_to_date
-from raclette.rpc.parameter_types import ADDRESS, Kind, read_count, read_data
+from raclette.rpc.lookup import has_accounts
+from raclette.rpc.methods.state import transaction_count
+from raclette.rpc.parameter_types import ADDRESS, BlockRef, Kind, read_count, read_data
 from raclette.rpc.read_only_calls import prepare_call
 from raclette.rpc.render import hex_data, transaction_json
 from raclette.rpc.table import Context, Finds, MethodTable, Parameter
@@ -59,14 +61,19 @@ async def transactions_of(context: Context, address: bytes, cursor: bytes | None
 
     It counts as involved if it sent the transaction, was called or created, moved coins or emitted a log.
     On a fork or a node that prunes, this and the other paged lists have `first`, the lowest block that they cover.
+    Otherwise a ledger with Ethereum's accounts gives `nonce`: the pages list every transaction of the account with a
+    lower one. Some may have none, as the genesis file and authorisations (EIP-7702) raise a nonce too.
     """
+    coverage = first_block(context)
+    if not coverage and has_accounts(context.view.ledger):  # before the search, so that it covers this head
+        coverage = {"nonce": int(await transaction_count(context, address, BlockRef(tag="latest")), 16)}
     hits, next_cursor = await page_of(context, (SENT, MET), address, cursor, count)
     rendered = (transaction_json(hit.transaction, hit.block.header, hit.place.position) for hit in hits)
     return {
         "transactions": await encode_each(rendered, context.limits.response_bytes_max),
         "receipts": list(map(short_receipt, hits)),
         "next": next_cursor,
-        **first_block(context),
+        **(first_block(context) or coverage),  # the node may have pruned meanwhile
     }
 
 
