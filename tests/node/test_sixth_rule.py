@@ -449,10 +449,16 @@ def test_honest_peer_on_a_slow_line_takes_over_headers_that_it_would_have_sent_t
 
 
 @pytest.mark.parametrize("last", [b"stranger", b"us"])
-def test_many_light_validators_get_no_more_turns_than_their_seats(last):
+def test_many_light_validators_leave_turns_to_a_heavy_one(last):
     light = [bytes([number]) for number in range(6)]
     downloads = validator_among({b"us": 5, HONEST: 12, **dict.fromkeys(light, 1)}).sync._downloads
     downloads._turn_peer = last
     turns = [downloads._next_peer([*light, HONEST, b"stranger"]) for _ in range(1_000)]
-    assert 1.7 < turns.count(HONEST) / sum(map(turns.count, light)) < 2.3
+    assert turns.count(HONEST) / sum(map(turns.count, light)) == pytest.approx((12 + 2) / (6 * (1 + 2)), rel=0.15)
     assert (b"stranger" in turns) == (last == b"us")
+
+
+def test_heavy_validator_leaves_turns_to_a_light_one():
+    downloads = validator_among({b"us": 5, b"heavy": 128, HONEST: 1}).sync._downloads
+    turns = [downloads._next_peer([b"heavy", HONEST]) for _ in range(1_000)]
+    assert turns.count(HONEST) == pytest.approx(250, rel=0.15)

@@ -276,7 +276,9 @@ async def prepare_process(
                     "node.beneficiary: not set, so this node's rewards would be lost; name an account of yours, or set "
                     "node.active = false to only follow the chain"
                 )
-            _log.warning("fees-lost", why="node.beneficiary is not set, so the fees of this node's blocks are lost")
+            _log.warning(
+                "fees-lost", why="node.beneficiary is not set, so any fees of blocks that this node makes are lost"
+            )
         # Apply the data folder's *resets*: changes of validators that the operators order without a vote.
         resets = follow_resets(node, config.node.data_dir)
         transport = TlsTransport(

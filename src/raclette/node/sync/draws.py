@@ -1,4 +1,7 @@
-"""The random choice of a peer, in which validators count by their seats: light liars may outnumber the honest ones."""
+"""The random choice of a peer, in which validators count half by their seats and half equally.
+
+Light liars may outnumber the honest validators, and heavy ones may outweigh all that this node knows and reaches.
+"""
 
 from bisect import bisect
 from collections.abc import Mapping, Sequence
@@ -11,5 +14,5 @@ def draw_peer(random: Random, peers: Sequence[bytes], seats: Mapping[bytes, int]
     """Draw one of the peers. A peer without a seat has the chance of the average validator among them."""
     held = [seats[peer] for peer in peers if seats.get(peer)]
     average = sum(held) // len(held) if held else 1
-    ends = list(accumulate(seats.get(peer) or average for peer in peers))
+    ends = list(accumulate((seats.get(peer) or average) + average for peer in peers))
     return peers[bisect(ends, random.below(ends[-1]))]
