@@ -99,8 +99,10 @@ def test_left_over_again_repeats_no_row_that_was_paid_by_hand(chain, shell, monk
 
 
 @on_bank
-def test_remembered_skip_covers_no_equal_row_that_was_added_since(chain, shell):
-    for rows, options, code in [([1], (), 0), ([2], (), REFUSED), ([2], SKIP, 0), ([2], (), 0), ([2, 2], (), REFUSED)]:
+@pytest.mark.parametrize("left_over", [(), SKIP])
+def test_remembered_skip_covers_no_equal_row_that_was_added_since(chain, shell, left_over):
+    steps = [([1], (), 0), ([2], (), REFUSED), ([2], SKIP, 0), ([2], (), 0)]
+    for rows, options, code in [*steps, ([2, 2], left_over, REFUSED), ([2, 2], SKIP, 0)]:
         Path("wages.csv").write_text("\n".join(f"{PAYEES[0]},{coins}" for coins in rows))
         assert pay(shell, "--id", "may", *options).code == code
 

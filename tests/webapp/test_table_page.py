@@ -12,6 +12,7 @@ from treasury_walk import OPTIONS, check, follow, sign_in, visit
 from waiting import eventually
 
 from raclette.chain.presets import sample_key
+from raclette.chain.transaction import sign_transfer
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
 PAYEES = [f"0x{sample_key(number).address.hex()}" for number in (1, 2, 3)]
@@ -283,3 +284,12 @@ def test_screen_fetches_its_texts_and_reads_translated_titles(network, tmp_path)
         reader.choose_file("Keystore file", keystore)
         reader.enter({"Passphrase": passphrase}, "Balance")
         preview(reader, "Name;Betrag;Nachricht\nsample-1;1,50;Lohn", "Total", "1,50", "Lohn")
+
+
+def test_table_waits_for_a_payment_behind_an_unused_nonce(network, payer, received):
+    key, chain_id = sample_key(0), int(network.call("eth_chainId"), 16)
+    nonce = int(network.call("eth_getTransactionCount", "0x" + key.address.hex(), "latest"), 16)
+    queued = sign_transfer(key, chain_id=chain_id, nonce=nonce + 1, to=sample_key(1).address, value=100 * CENT)
+    network.call("eth_sendRawTransaction", "0x" + queued.hex())
+    preview(payer, "sample-1;1", "Your next single payment releases it", table_id="may")
+    assert received() == [0, 0, 0]

@@ -5,7 +5,7 @@ and each payee is named by its present address.
 """
 
 from collections import defaultdict
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -19,6 +19,7 @@ from raclette.wallet.chain_facts import status_of
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.horizons import horizon_in
+from raclette.wallet.lost_transactions import LostTransactions
 from raclette.wallet.payment_ids import MarkSearch, is_round, name_in
 from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.pruned_nodes import first_in
@@ -38,10 +39,7 @@ class SentBefore(Exception):
 class AccountPast:
     """The payments of one person, as of the last `refresh`.
 
-    `transactions` has all of them by hash. Those in `lost` are rows that this wallet has signed and the node lacks;
-    another node may still execute them. Those in `replaceable` can be ruled out by the next transaction, which takes
-    their nonce or their first coin. Those in `unconfirmed` may be in a pruned block. `found` has the ids that the log
-    lacks, by hash.
+    `transactions` has all of them by hash, also the `lost` ones. `found` has the ids that the log lacks, by hash.
     """
 
     def __init__(self, client: RpcClient, key: AccountKey, wallet: Path, chain: Request) -> None:
@@ -50,9 +48,7 @@ class AccountPast:
         self.sent = AccountTransactions(client, key.address, chain.chain_id, self.log)
         self.status: dict[str, Any] = {}
         self.transactions: dict[str, Earlier] = {}
-        self.lost: set[str] = set()
-        self.replaceable: set[str] = set()
-        self.unconfirmed: set[str] = set()
+        self.lost = LostTransactions(client, key.address, self.log, self.sent)
         self.found: dict[str, str] = {}
         self._recorded: dict[str, Sent] = {}
         self._former_keys: list[bytes] = []
@@ -63,58 +59,23 @@ class AccountPast:
 
     async def refresh(self, ids: Container[str] = ()) -> None:
         """Read what is new. Of finished tables, only those with one of the `ids` are searched for lost rows."""
-        from raclette.wallet.sending import is_superseded
-
-        log = self.log
-        log.read()
+        self.log.read()
         self.status = await status_of(self._client)
         await self.sent.refresh(self.status, self._recorded)
-        lost, height = {}, int(self.status["finalized"]["number"])
-        final = (one for one in self.sent.known.values() if one.block is not None and one.block <= height)
-        spent = {used for one in final for used in _inputs_of(one)} - {None}
-        for key, sent in (self._recorded | log.signed).items():
-            is_row = key in log.rows and (log.ids[key] in log.unfinished or log.ids[key] in ids)
-            if (is_row or key in self._recorded) and key not in self.sent.known and key not in log.abandoned:
-                is_ahead = self.sent.next_nonce is not None and (sent["nonce"] or 0) >= self.sent.next_nonce
-                has_rival = not spent.isdisjoint(_inputs_of(self.sent.decoded(sent)))
-                if has_rival or (not is_ahead and await is_superseded(self._client, self._address, sent)):
-                    log.append(abandoned=key)
-                else:
-                    lost[key] = self.sent.decoded(sent)
-        log.read()
+        await self.lost.refresh(self.status, self._recorded, ids)
         if TREASURY in self.status.get("capabilities", ()):
-            await self._follow_recoveries(lost.values())
-        self.transactions, self.lost = (self._of_former_keys or {}) | self.sent.known | lost, set(lost)
-        are_rivals = len({_inputs_of(one)[0] for one in lost.values()}) == 1
-        self.replaceable = {key for key, one in lost.items() if are_rivals and await self._is_replaceable(one)}
-        self.unconfirmed = await self._maybe_pruned(lost)
+            await self._follow_recoveries()
+        self.transactions = (self._of_former_keys or {}) | self.sent.known | self.lost.by_hash
 
-    async def _is_replaceable(self, lost: Earlier) -> bool:
-        if not isinstance(lost.fields, Spend):
-            return bool(lost.sent["nonce"] == self.sent.next_nonce)
-        return not await self._is_used(lost)
-
-    async def _is_used(self, lost: Earlier) -> bool:
-        """Return whether some transaction has used its nonce, or its first coin."""
-        if not isinstance(lost.fields, Spend):
-            return bool((lost.sent["nonce"] or 0) < (self.sent.next_nonce or 0))
-        outpoint = "0x" + lost.fields.coins[0].outpoint.hex()
-        return await self._client.call("raclette_query", "output", [outpoint]) is None
-
-    async def _maybe_pruned(self, lost: Mapping[str, Earlier]) -> set[str]:
-        """Return the hashes of those whose nonce or first coin was used by a transaction that the node has pruned."""
-        if not lost or not first_in(self.status):
-            return set()
-        shown = {used for one in self.sent.known.values() for used in _inputs_of(one)}
-        return {key for key, one in lost.items() if _inputs_of(one)[0] not in shown and await self._is_used(one)}
-
-    async def _follow_recoveries(self, lost: Iterable[Earlier]) -> None:
+    async def _follow_recoveries(self) -> None:
         from raclette.wallet.treasury import claimed_by, present_addresses
 
         if self._of_former_keys is None:
             self._of_former_keys, sent = {}, self.sent
             absent = self.log.signed.keys() - sent.known.keys() - self.log.abandoned
-            pruned = await self._maybe_pruned({key: sent.decoded(self.log.signed[key]) for key in absent})
+            pruned = await self.lost.maybe_pruned(
+                self.status, {key: sent.decoded(self.log.signed[key]) for key in absent}
+            )
             executed = [*sent.known.values(), *(sent.decoded(self.log.signed[key])._replace(block=0) for key in pruned)]
             while old := next(filter(None, map(claimed_by, executed)), None):
                 log = SigningLog(self.wallet, self.chain.genesis, old)
@@ -128,7 +89,7 @@ class AccountPast:
                 self._of_former_keys |= {key: one for key, one in sent.known.items() if one.block is not None}
                 self._left_open |= {key for key in log.rows if log.ids[key] in log.unfinished}
                 self._former_gap = self._former_gap or sent.gap
-        sent_all = (*self._of_former_keys.values(), *self.sent.known.values(), *lost)
+        sent_all = (*self._of_former_keys.values(), *self.sent.known.values(), *self.lost.by_hash.values())
         payees = {purpose.payee for one in sent_all for purpose in one.purposes} - {b""}
         self._persons |= await present_addresses(self._client, payees - self._persons.keys())
 
@@ -182,8 +143,10 @@ class AccountPast:
         """
         log, payees, wanted = self.log, {row.purpose.payee for row in rows}, {row.id for row in rows}
         payments = []
-        for one in sorted(self.transactions.values(), key=lambda one: (not one.succeeded, one.age)):
-            key = one.sent["hash"]
+        # A row is matched with its first payment, so those that have failed or are lost come last.
+        for key, one in sorted(
+            self.transactions.items(), key=lambda item: (not item[1].succeeded, item[0] in self.lost, item[1].age)
+        ):
             if not (one.succeeded or key in failures or (key in log.rows and key not in log.final)):
                 continue
             signed_under = log.ids.get(key) or self.found.get(key)
@@ -211,7 +174,7 @@ class AccountPast:
         """Describe where a transaction is, to follow the word "is"."""
         if (block := self.transactions[transaction_hash].block) is not None:
             return f"in block {block:,}"
-        if transaction_hash in self.unconfirmed:
+        if transaction_hash in self.lost.unconfirmed:
             return "perhaps in a block that this node has pruned"
         return "signed, but unknown to this node" if transaction_hash in self.lost else "pending"
 
@@ -258,10 +221,12 @@ class AccountPast:
     def require_current(self, payment_id: str, *, transactions: int, again: bool) -> None:
         """Raise Refused if the node may be behind, unless `again` follows such a refusal of this id.
 
-        One transaction with a nonce is safe there, since it competes with the first one that the node lacks.
+        One transaction with the first nonce after the node's blocks is safe there: it competes with the first one that
+        the node lacks.
         """
         note, warning = horizon_in(self.status).note, f"behind {payment_id}"
-        is_safe = not note or (transactions == 1 and self.sent.next_nonce is not None)
+        is_first = all(one.block is not None or key in self.lost.replaceable for key, one in self.transactions.items())
+        is_safe = not note or (transactions == 1 and self.sent.next_nonce is not None and is_first)
         if not is_safe and not (again and warning in self.log.warned):
             self.log.append(warned=warning)
             raise Refused(
@@ -300,13 +265,6 @@ class AccountPast:
 
 def _answer(has_again: bool) -> str:
     return "repeat it with --again" if has_again else "add --again"
-
-
-def _inputs_of(transaction: Earlier) -> list[int | bytes | None]:
-    """Return what no second transaction can use: its coins, or its nonce."""
-    if isinstance(transaction.fields, Spend):
-        return [coin.outpoint for coin in transaction.fields.coins]
-    return [transaction.sent["nonce"]]
 
 
 def _used_by(account: bytes, payment_id: str) -> Refused:

@@ -211,6 +211,9 @@ async def _submit(client: RpcClient, submit: Step, recorder: StepRecorder) -> di
     except SentBefore as found:
         recorder.refused = None  # which would take the place of an equal transaction
         recorder.keep(found.earlier.sent)
+        if found.earlier.block is None:  # it may be a table's row that no node has got
+            resumed = await _resume(client, recorder.record, recorder.step, refuses_pending=False, past=None)
+            return resumed or await _submit(client, submit, recorder)
         return await in_block(client, found.earlier.sent) or found.earlier.outcome
 
 

@@ -6,15 +6,15 @@ The log is the file `waiting/signed/KEY`. Each line is a JSON object with `forma
 |---|---|
 | `hash`, `nonce`, `raw`, `id` | a signed transaction, with its `payment_ids` id. A large one lacks `raw` |
 | `is_row` | it pays rows of a table, and has no other record |
-| `abandoned` | the hash of one that a node has refused, or that has lost its nonce or coins |
+| `abandoned` | the hash of one that was refused at once, has a final rival, or that the user has given up |
 | `final` | [hash, block, succeeded] for transactions in final blocks |
 | `unconfirmed_from` | a node has contradicted `final`, which no longer holds from this block on |
 | `begun`, `height` | the ids of a table that is being paid, and the chain's height before it |
 | `adopted`, `dismissed` | [payment, id] for other payments that count for that table, and for those that do not |
 | `skipped` | [payment, id, wei] for the rows that the user has skipped for an unconfirmed or unequal payment |
 | `finished`, `at` | the ids of a table that was reported as paid, or was dropped, and the time of its last payment |
-| `listed` | [payment, id, wei] for the rows that a command has shown as doubtful |
-| `warned` | an id under which a command has said that the node hides transactions, or `behind ID` for its lag |
+| `listed` | [payment, id, wei] for the rows that a command has shown as doubtful or skipped |
+| `warned` | after a refusal: `ID` for hidden transactions, `behind ID` for the node's lag, or `displaced HASH ID` |
 | `checked` | the user has confirmed that no hidden transaction below this nonce was made under an id |
 
 Release 0.27 wrote format 1 to `signed/KEY`: `hash` and `nonce`, `checked`, and `reported` for a finished round.
@@ -52,7 +52,7 @@ class SigningLog:
         self.adopted = defaultdict[str, list[str]](list)  # a payment's further ids, the latest last
         self.dismissed = defaultdict[str, set[str]](set)  # the ids for which a payment was not meant
         self.skipped = Counter[tuple[str, str, int]]()  # with the number of such rows
-        self.listed: set[tuple[str, str, int]] = set()
+        self.listed = Counter[tuple[str, str, int]]()  # likewise
         self.warned: set[str] = set()
         self.unfinished: dict[str, int] = {}  # by id, the height at which its table was begun
         self.finished: dict[str, float] = {}  # by id, in seconds since 1970
@@ -102,7 +102,7 @@ class SigningLog:
         for payment, payment_id in entry.get("dismissed", ()):
             self.dismissed[payment].add(payment_id)
         self.skipped |= Counter((payment, payment_id, wei) for payment, payment_id, wei in entry.get("skipped", ()))
-        self.listed.update((payment, payment_id, wei) for payment, payment_id, wei in entry.get("listed", ()))
+        self.listed |= Counter((payment, payment_id, wei) for payment, payment_id, wei in entry.get("listed", ()))
         if "warned" in entry:
             self.warned.add(entry["warned"])
         for payment_id in entry.get("finished", ()):

@@ -94,13 +94,23 @@ class TablePayer:
 
     async def _resend_lost(self) -> bool:
         """Send the same bytes again for the lines whose transactions the node lacks; return whether there were any."""
-        lost = [one.sent for one in self._plan.unsettled() if one.sent["hash"] in self._past.lost]
+        resendable = self._past.lost.by_hash.keys() - self._past.lost.refused
+        lost = [one.sent for one in self._plan.unsettled() if one.sent["hash"] in resendable]
         for sent in lost:
             try:
                 await self._client.call(SEND, "0x" + sent.raw.hex())
             except RpcError as error:
                 if await is_known(self._client, sent):
                     continue
+                if sent["hash"] in self._past.lost.displaced:
+                    self._plan.note_displaced()
+                    raise Refused(
+                        "outcome-unknown",
+                        f"an earlier attempt has sent {sent['hash']}, and a block that is not final has given its "
+                        "nonce or coins to another transaction, so only a fork can still pay it. Repeat the command "
+                        "once that block is final. On a chain without finality, wait until the block is deep enough, "
+                        "and repeat the command with --again, which pays the row anew",
+                    ) from None
                 if self._has_coins or has_rival(error) or not is_refusal(error):
                     raise Refused(
                         "outcome-unknown",
@@ -108,15 +118,29 @@ class TablePayer:
                         f"({str(error).partition(':')[0]}). It may be paid: repeat the command when the node has "
                         f"caught up, and its blocks are final{pruning_note(first_in(self._past.status))}",
                     ) from None
-                # Its nonce is free, and the next transaction competes for it.
-                self._past.log.append(abandoned=sent["hash"])
+                self._past.lost.refused.add(sent["hash"])
         return bool(lost)
+
+    def _unpaid(self) -> list[tuple[Line, Row]]:
+        """Return the unpaid rows in the order of their sending.
+
+        Those that a replaceable transaction pays come first, so that their new one is its rival.
+        """
+        past, plan = self._past, self._plan
+        replaced = {purpose for key in past.lost.replaceable for purpose in past.transactions[key].purposes}
+        payees, ids = {one.payee for one in replaced}, {past.log.ids.get(key) for key in past.lost.replaceable}
+
+        def distance(pair: tuple[Line, Row]) -> tuple[bool, bool, bool]:
+            purpose, payment_id = pair[1]
+            is_other = purpose.payee not in payees
+            return is_other, is_other or payment_id not in ids, purpose not in replaced
+
+        unpaid = (pair for pair in zip(plan.lines, plan.rows, strict=True) if pair[0].state == "not paid")
+        return sorted(unpaid, key=distance)
 
     async def _send_window(self, fee_max: int) -> list[Sent]:
         """Send unpaid rows until another transaction has the nonce or coins, and return what the node has taken."""
-        missing = [
-            (line, row) for line, row in zip(self._plan.lines, self._plan.rows, strict=True) if line.state == "not paid"
-        ]
+        missing = self._unpaid()
         if self._past.sent.next_nonce is None:
             lines, rows = zip(*missing[: self._rows_per_spend], strict=True)
             spend = await self._sign_spend(rows)
@@ -125,10 +149,11 @@ class TablePayer:
         self._past.require_whole(self._plan.rows[0].id, again=False)
         queued = {one.sent["nonce"] for one in self._past.sent.known.values() if one.block is None}
         contested = {sent["nonce"] for sent in self._past.log.signed.values()}
-        contested |= {self._past.transactions[key].sent["nonce"] for key in self._past.lost}
+        contested |= {one.sent["nonce"] for one in self._past.lost.by_hash.values()}
         taken, signers = list[Sent](), cache(lambda payment_id: UniqueSigner(self._key, mark_of(payment_id)))
+        reserved = {self._past.transactions[key].sent["nonce"] for key in self._past.lost.refused}
         for nonce, (line, row) in zip(count(self._past.sent.next_nonce), missing[:WINDOW]):
-            if nonce in queued:
+            if nonce in queued or (taken and nonce in reserved):
                 break
             raw = sign_transaction(
                 signers(row.id),
@@ -159,11 +184,11 @@ class TablePayer:
         """Sign for the rows; None if the account has sent something since the plan, whose change this may spend."""
         signer, outputs = UniqueSigner(self._key, mark_of(rows[0].id)), [row.purpose[:2] for row in rows]
         # The first coin is always spent, so that only one of this and the replaced transaction can be executed.
-        replaced = (self._past.transactions[key].fields for key in self._past.replaceable)
-        contested = {fields.coins[0].outpoint for fields in replaced if isinstance(fields, Spend)}
+        replaced = (self._past.transactions[key].fields for key in self._past.lost.replaceable)
+        contested = {fields.coins[0].outpoint: fields.coins[0] for fields in replaced if isinstance(fields, Spend)}
 
         def sign(held: list[Coin]) -> bytes:
-            ordered = sorted(held, key=lambda coin: coin.outpoint not in contested)
+            ordered = [*contested.values(), *(coin for coin in held if coin.outpoint not in contested)]
             return pay_several(signer, self._chain.chain_id, ordered, outputs, self._price)
 
         raw = await coins.sign_with_available_coins(self._client, self._key.address, sign, INCLUSION_TIMEOUT_S)
@@ -192,9 +217,6 @@ class TablePayer:
             if not lost.may_have_arrived:
                 self._past.log.append(abandoned=sent["hash"])
             raise
-        for replaced in self._past.replaceable - {sent["hash"]}:
-            self._past.log.append(abandoned=replaced)
-        self._past.replaceable = set()
         self.sent.append(sent["hash"])
         self._plan.awaited.add(sent["hash"])
         for line in lines:

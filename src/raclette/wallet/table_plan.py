@@ -2,6 +2,7 @@
 
 import math
 import time
+from collections import Counter
 from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,6 +11,7 @@ from typing import Literal, NamedTuple
 from raclette.primitives.errors import Refused
 from raclette.wallet.account_past import AccountPast
 from raclette.wallet.account_transactions import Earlier
+from raclette.wallet.horizons import horizon_in
 from raclette.wallet.names import Recipient
 from raclette.wallet.payment_ids import Rounds, command_id, is_round, name_in, table_id, table_of_old_row
 from raclette.wallet.payment_tables import Payment
@@ -99,6 +101,8 @@ class TablePlan:
             await self._begin_round(records, again=answers.again)
         if self.has_ids:
             self.past.refuse_other_accounts(self.rows)
+        if answers.again:
+            await self._give_up_displaced()
         self._planned_height = max((one.block or 0 for one in self.past.transactions.values()), default=0)
         self.was_paid = self.is_done()
         self._answer(answers)
@@ -110,6 +114,13 @@ class TablePlan:
         rounds = Rounds((line.to.address, line.payment.wei, line.payment.message) for line in self.lines)
         number = max(self._last_round(rounds), 1)
         await self._begin_under(rounds.name(number), rounds.old_name(number), records)
+        note = horizon_in(self.past.status).note
+        if again and note and self.finished_at() is not None and self.unsettled():
+            raise Refused(
+                "past-unknown",
+                f"this wallet has paid the table before, in blocks that the node lacks. {note} Nothing was sent now. "
+                "Wait until it has caught up, or use another node",
+            )
         if not again or not self.is_done():
             return
         reported_by_old_release = any(table_of_old_row(one) == self._old_name for one in self._log.reported)
@@ -121,6 +132,22 @@ class TablePlan:
             )
         self._is_next_round = True
         await self._begin_under(rounds.name(number + 1), rounds.old_name(number + 1), records)
+
+    async def _give_up_displaced(self) -> None:
+        """Abandon the transactions of which `note_displaced` has told the user."""
+        if keys := sorted(key for key in self.past.lost.displaced if self._warning_of(key) in self._log.warned):
+            for key in keys:
+                self._log.append(abandoned=key)
+            await self.update()
+
+    def note_displaced(self) -> None:
+        """Remember that the user knows of the lines' displaced transactions, so that `again` gives them up."""
+        for one in self.unsettled():
+            if one.sent["hash"] in self.past.lost.displaced:
+                self._log.append(warned=self._warning_of(one.sent["hash"]))
+
+    def _warning_of(self, transaction_hash: str) -> str:
+        return f"displaced {transaction_hash} {self.rows[0].id}"
 
     def _last_round(self, rounds: Rounds) -> int:
         """Return the number of the last round that has begun; 0 if none has."""
@@ -164,7 +191,7 @@ class TablePlan:
         else:
             past.search_rows(rows, new)
         payments = past.payments_for(rows, failures=self.awaited)
-        self._payments = [one for one in payments if one.hash not in past.replaceable]
+        self._payments = [one for one in payments if one.hash not in past.lost.replaceable]
         # A payment that has failed, or that no node will execute, is no longer a reason to skip a row.
         alive = {one.reference for one in self._payments if past.transactions[one.hash].succeeded}
         self._skipped = {number: one for number, one in self._skipped.items() if one.reference in alive}
@@ -172,7 +199,7 @@ class TablePlan:
         skips = self._log.skipped.copy()  # an answer holds for as many rows as it was given for
         for line, row, (state, payment) in zip(self.lines, rows, verdicts, strict=True):
             number, line.earlier = line.payment.line, payment
-            if payment is not None and state == "paid" and payment.hash not in past.unconfirmed:
+            if payment is not None and state == "paid" and payment.hash not in past.lost.unconfirmed:
                 line.state = self._progress_of(past.transactions[payment.hash])
             elif number in self._skipped:
                 line.state, line.earlier = "skipped", self._skipped[number]
@@ -205,12 +232,14 @@ class TablePlan:
         """Apply the answers to the lines in doubt. `note_begun` logs them."""
         begun_at = self._begun_at()
         later = set(() if begun_at is None else self._payments[begun_at:])
+        unanswered = self._log.listed - Counter(self._questions("skipped"))
         for line, row in zip(self.lines, self.rows, strict=True):
             number, earlier = line.payment.line, line.earlier
             if earlier is None or line.state not in IN_DOUBT:
                 continue
             # An option that precedes its question may be left over from an earlier command.
-            was_asked = earlier.question(row) in self._log.listed
+            was_asked = unanswered[earlier.question(row)] > 0
+            unanswered[earlier.question(row)] -= 1
             is_bygone = not self.has_ids and earlier not in later and self._is_of_past_table(earlier)
             if number in answers.skipped and was_asked:
                 line.state, self._skipped[number] = "skipped", earlier
@@ -244,8 +273,11 @@ class TablePlan:
 
     def note_listed(self) -> None:
         """Remember that the user has seen the doubts, so that the next command's options answer them."""
-        doubts = (pair for pair in zip(self.lines, self.rows, strict=True) if pair[0].state in IN_DOUBT)
-        self._log.append(listed=[line.earlier.question(row) for line, row in doubts if line.earlier])
+        self._log.append(listed=self._questions(*IN_DOUBT, "skipped"))
+
+    def _questions(self, *states: LineState) -> list[tuple[str, str, int]]:
+        pairs = zip(self.lines, self.rows, strict=True)
+        return [line.earlier.question(row) for line, row in pairs if line.earlier and line.state in states]
 
     def last_block(self) -> int:
         """Return the highest block with a payment of the table; 0 if there is none."""
@@ -259,7 +291,7 @@ class TablePlan:
     def unsettled(self) -> list[Earlier]:
         """Return the transactions without a block that count for a line, by nonce."""
         hashes = {line.earlier.hash for line in self.in_state("pending", "skipped") if line.earlier}
-        hashes -= self.past.unconfirmed
+        hashes -= self.past.lost.unconfirmed
         waiting = (one for key in hashes if (one := self.past.transactions.get(key)) and one.block is None)
         return sorted(waiting, key=lambda one: one.age)
 
@@ -269,7 +301,7 @@ class TablePlan:
         for line, row in zip(self.lines, self.rows, strict=True):
             if (one := line.earlier) is None or line.state == "not paid":
                 continue
-            if one.purpose != row.purpose or one.hash in self.past.unconfirmed:
+            if one.purpose != row.purpose or one.hash in self.past.lost.unconfirmed:
                 skipped.append(one.question(row))
             elif one.ids[-1:] != (row.id,) or one.origin == "foreign":
                 adopted.append((one.reference, row.id))

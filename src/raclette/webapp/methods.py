@@ -77,6 +77,11 @@ def _is_sample(context: Context, address: bytes) -> bool:
     return is_sample(address)
 
 
+def _has_queued(context: Context, address: bytes) -> bool:
+    """Return whether a transaction of the account waits in the mempool behind an unused nonce."""
+    return not all(is_pending for _, is_pending in context.view.pool.waiting(address))
+
+
 def _backup(context: Context) -> dict[str, Any] | None:
     """Describe the server's last complete backup, without paths or hosts; null if none was tried."""
     return context.backend.host_info().get("backup")
@@ -147,6 +152,7 @@ def page_methods(genesis_hash: bytes) -> MethodTable:
     table.add("page_chain", Reads.NODE, *known_block, returns="object")(chain)
     table.add("page_backup", Reads.NODE, returns="object")(_backup)
     table.add("page_isSample", Reads.NODE, address, returns="boolean")(_is_sample)
+    table.add("page_hasQueued", Reads.NODE, address, returns="boolean")(_has_queued)
     table.add("page_activity", Finds.OWN, address, cursor, *known_block, returns="object")(activity_of)
     table.add("page_acts", Finds.OWN, cursor, returns="object")(acts_of)
     table.add("page_names", Reads.NODE, Parameter("addresses", _ADDRESSES), returns="array")(names_of)

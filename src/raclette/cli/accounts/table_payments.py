@@ -73,7 +73,7 @@ def pay_table(path: Path, sending: Sender, key: AccountKey, rpc: str, options: T
         chain = await request_of(client, key.address, sending.command, ())
         plan = TablePlan(AccountPast(client, key, wallet.folder, chain), lines)
         await plan.make(name, Answers(sending.again, skipped, options.drop_unfinished))
-        paid_before = [_block_of(plan, line) or 0 for line in plan.in_state("paid before")]
+        sent_before = plan.in_state("paid before", "pending")  # a node that catches up may find those in old blocks
         payer = TablePayer(client, key, plan, await price_at(client))
         if options.skip_doubtful != "all":
             _refuse_skipping_unpaid(plan, skipped)
@@ -93,7 +93,7 @@ def pay_table(path: Path, sending: Sender, key: AccountKey, rpc: str, options: T
                 [f"The table is not finished: {reason}repeat the command later, which pays only the missing rows."]
             )
             raise typer.Exit(REFUSED if plan.in_state("failed") else WAITS)
-        await _finish(client, plan, min(paid_before, default=None))
+        await _finish(client, plan, min((_block_of(plan, line) or 0 for line in sent_before), default=None))
 
     at_node(rpc, work)
 
@@ -213,11 +213,13 @@ async def _finish(client: RpcClient, plan: TablePlan, first_block: int | None) -
         plan.note_reported(paid_at)
     if abs(now - earlier_at) > RETRIES_S:  # a time in the future comes from a wrong clock, and tells nothing
         what = "was paid" if plan.was_paid else "is paid now, but was begun"
+        when = f"over {RETRIES_S // 3_600} hours ago"
+        if earlier_at > now:
+            when = f"at {format_utc(int(earlier_at))}, which is in the future by this computer's clock"
         raise Refused(
             "repeated-late",
-            f"this table {what} over {RETRIES_S // 3_600} hours ago.{' Nothing was sent now.' * plan.was_paid} If this "
-            "command is a retry, nothing is left to do; to pay the whole table once more, add --again once, and give "
-            "future tables an --id",
+            f"this table {what} {when}.{' Nothing was sent now.' * plan.was_paid} If this command is a retry, nothing "
+            "is left to do; to pay the whole table once more, add --again once, and give future tables an --id",
         )
     if plan.was_paid:
         again = "use a new --id" + " and --ignore-column id" * bool(plan.lines[0].payment.id)

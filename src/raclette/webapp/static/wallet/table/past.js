@@ -3,6 +3,7 @@ import { fromHex } from "../../lib/bytes.js";
 import { refuseIfBehind } from "../../lib/horizon.js";
 import { unsettled, WAITING } from "../../lib/outbox.js";
 import { call, Unreachable } from "../../lib/rpc.js";
+import { t } from "../../lib/texts.js";
 import { signTransaction } from "../../lib/transactions.js";
 import { personsIn, readEach, sentByFormerKeys } from "../persons.js";
 import { refresh, session } from "../session.js";
@@ -49,6 +50,13 @@ export class Past {
    */
   static async read(payees) {
     const { address } = session.key;
+    // The table's first payment would release a waiting one, which may be one of its rows.
+    if (await call("page_hasQueued", address))
+      throw new Error(
+        t(
+          "A payment of this account waits behind one that was lost. Your next single payment releases it. Then pay the table.",
+        ),
+      );
     const counts = ["latest", "pending"].map(block => call("eth_getTransactionCount", address, block));
     const [nonce, next] = (await Promise.all(counts)).map(Number);
     await refresh();
