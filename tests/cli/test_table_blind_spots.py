@@ -57,7 +57,7 @@ def test_left_over_skip_counts_no_payment_that_was_not_listed_for_this_table(cha
 @on_bank
 def test_left_over_skip_reaches_no_row_that_was_added_since(chain, shell):
     for rows, codes in [([1], [0]), ([2], [REFUSED, 0]), ([2, 3], [REFUSED])]:
-        Path("wages.csv").write_text("\n".join(f"{PAYEES[0]},{coins}" for coins in rows))
+        write_rows_to_one_payee(*rows)
         assert [pay(shell, "--id", "may", *SKIP).code for _ in codes] == codes
 
 
@@ -103,8 +103,33 @@ def test_left_over_again_repeats_no_row_that_was_paid_by_hand(chain, shell, monk
 def test_remembered_skip_covers_no_equal_row_that_was_added_since(chain, shell, left_over):
     steps = [([1], (), 0), ([2], (), REFUSED), ([2], SKIP, 0), ([2], (), 0)]
     for rows, options, code in [*steps, ([2, 2], left_over, REFUSED), ([2, 2], SKIP, 0)]:
-        Path("wages.csv").write_text("\n".join(f"{PAYEES[0]},{coins}" for coins in rows))
+        write_rows_to_one_payee(*rows)
         assert pay(shell, "--id", "may", *options).code == code
+
+
+def write_rows_to_one_payee(*amounts):
+    Path("wages.csv").write_text("\n".join(f"{PAYEES[0]},{coins}" for coins in amounts))
+
+
+@on_bank
+def test_again_reaches_an_added_equal_row_once_it_is_listed(chain, shell):
+    steps = [([1], (), 0), ([2], (), REFUSED), ([2, 2], ["--again"], REFUSED), ([2, 2], ["--again"], 0)]
+    for rows, options, code in steps:
+        write_rows_to_one_payee(*rows)
+        assert pay(shell, "--id", "may", *options).code == code
+
+
+@pytest.mark.parametrize("line", ["1", "2"])
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_mixed_answer_skips_one_of_two_equal_rows(chain, shell, monkeypatch, line, is_killed):
+    for rows, code in [([1], 0), ([2, 2], REFUSED)]:
+        write_rows_to_one_payee(*rows)
+        assert pay(shell, "--id", "may").code == code
+    options = ("--id", "may", "--skip-doubtful", line, "--again")
+    if is_killed:
+        with killed_at(monkeypatch, SigningLog, "note_signed", 1):
+            assert pay(shell, *options).code == 137
+    assert (pay(shell, *options).code, balances(shell)[0]) == (0, 3)
 
 
 def test_lost_row_is_replaced_at_a_pruned_node_that_has_its_rival(chain, shell, monkeypatch):

@@ -146,6 +146,40 @@ def test_growing_tables_are_paid_once_at_two_nodes_that_disagree(net, shell, see
     assert balances(shell)[:4] == [owed[payee] for payee in PAYEES[:4]]
 
 
+@pytest.mark.parametrize("seed", [*range(10), *further(*range(10, 500))])
+def test_edited_table_pays_each_person_once_at_two_nodes_that_disagree(net, shell, seed):
+    """Each person has one row, so every listed payment was meant for it."""
+    draw, coins_of, name, was_finished = random.Random(seed), {}, "may", False
+    ids = draw.choice(["rows", "table", "none"])
+
+    def run(node):
+        rows = [(payee, coins, *[payee[-4:]] * (ids == "rows")) for payee, coins in coins_of.items()]
+        options = ("--id", name) * (ids == "table")
+        if "--skip-doubtful" in (done := net.pay(node, rows, *options)).err:
+            done = net.pay(node, rows, *options, "--skip-doubtful", "all")
+        print(node is net.winner, node.backend.mines, rows, options, done.code, done.err)  # shown on a failure
+        return done.code == 0
+
+    for step in range(7):
+        node, payee = draw.choice([net.winner, net.loser]), draw.choice(PAYEES[:4])
+        node.backend.mines = draw.random() < 0.5
+        if draw.random() < 0.15 and node.backend.mines:
+            node.mine()
+            net.send(node, PAYEES[5], str(step + 1))
+        if not was_finished and draw.random() < 0.15:
+            name += "."
+        if not was_finished or ids != "none":  # another table without ids is a new one
+            coins_of[payee] = draw.randint(10, 12)
+            if len(coins_of) > 1 and draw.random() < 0.25:
+                del coins_of[draw.choice(list(coins_of))]
+        was_finished |= run(node)
+    net.heal()
+    assert any(run(net.winner) for _ in range(3))
+    received = dict(zip(PAYEES, balances(shell)[:4], strict=False))
+    assert max(received.values()) <= 12
+    assert all(received[payee] for payee in coins_of)
+
+
 def test_single_payment_is_not_sent_behind_the_rival_of_its_row(net, shell):
     net.pay(net.winner, [(ANN, 9, "bill")])
     net.pay(net.loser, [(BEN, 1, "trip")])
@@ -171,20 +205,26 @@ def test_row_that_the_node_refuses_for_its_fee_keeps_its_nonce(net, shell, monke
 
 
 @pytest.mark.parametrize("net", ["bank"], indirect=True)
-def test_id_is_not_sent_behind_a_pending_payment_at_a_node_that_may_be_behind(net):
+@pytest.mark.parametrize("mines", [False, True])
+def test_id_is_not_sent_behind_a_payment_that_is_not_final_at_a_node_that_may_be_behind(net, mines):
     says_it_is_behind(net.loser)
+    net.loser.backend.mines = mines
     assert [net.send(net.loser, ANN, "9", "--id", name).code for name in ("milk", "rent")] == [0, REFUSED]
 
 
-@pytest.mark.parametrize(("options", "days"), [((), 31), (("--again",), 31), (("--again",), 0)])
-def test_next_round_is_not_reported_as_paid_by_a_node_that_catches_up(net, monkeypatch, options, days):
+@pytest.mark.parametrize("size", [1, 3])
+@pytest.mark.parametrize(
+    ("options", "days", "knows"), [((), 31, False), ((), 31, True), (("--again",), 31, False), (("--again",), 0, True)]
+)
+def test_next_round_is_not_reported_as_paid_by_a_node_that_is_behind(net, monkeypatch, size, options, days, knows):
     for node in net.winner, net.loser:
         node.backend.mines = node.backend.is_final = True
-    rows, now = [(ANN, 1), (BEN, 2), (CEM, 3)], time.time
+    rows, now = [(ANN, 1), (BEN, 2), (CEM, 3)][:size], time.time
     assert net.pay(net.winner, rows).code == 0
-    says_it_is_behind(net.loser)
+    if knows:
+        says_it_is_behind(net.loser)
     monkeypatch.setattr(time, "time", lambda: now() + days * 86_400)
-    assert net.pay(net.loser, rows, *options).code == REFUSED
+    assert [net.pay(net.loser, rows, *words).code for words in (options, ())] == [REFUSED, REFUSED]
 
 
 def test_single_payment_sends_the_lost_row_of_its_id(chain, shell, monkeypatch):
@@ -201,8 +241,10 @@ def test_displaced_row_is_paid_on_request_without_finality(chain, shell, monkeyp
     with transactions_lost(monkeypatch):
         assert pay(shell, *options).code == 137
     assert shell("send", CEM, "1").code == 0
-    refused = pay(shell, *options, "--again")
-    assert (refused.code, "with --again" in refused.err, balances(shell)[0]) == (REFUSED, True, 0)
+    for _ in range(2):  # the option may be left over
+        refused = pay(shell, *options, "--again")
+        assert (refused.code, "without --again" in refused.err, balances(shell)[0]) == (REFUSED, True, 0)
+    assert "with --again" in pay(shell, *options).err
     assert (pay(shell, *options, "--again").code, balances(shell)[:2]) == (0, [1, 2])
 
 

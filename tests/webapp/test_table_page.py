@@ -293,3 +293,25 @@ def test_table_waits_for_a_payment_behind_an_unused_nonce(network, payer, receiv
     network.call("eth_sendRawTransaction", "0x" + queued.hex())
     preview(payer, "sample-1;1", "Your next single payment releases it", table_id="may")
     assert received() == [0, 0, 0]
+
+
+def test_table_waits_while_a_fork_can_revive_its_row(network, proxy, payer, received):
+    safe, post = network.call("eth_blockNumber"), proxy.client.post
+
+    def without_finality(url, json):
+        for call in json if isinstance(json, list) else [json]:
+            call["params"] = [safe if one == "safe" else one for one in call.get("params", [])]
+        return post(url, json=json)
+
+    proxy.client.post = without_finality
+    preview(payer, "sample-1;1", "Total 1.00", table_id="may")
+    proxy.blocked = {"eth_sendRawTransaction"}
+    payer.use("Pay 1.00")
+    eventually(lambda: proxy.sent, "the row")
+    network.run("send", "sample-2", "2")  # takes the row's nonce
+    proxy.blocked = set()
+    payer.reload()
+    payer.sees("Passphrase")
+    payer.enter({"Passphrase": alice_of(network)[1]}, "Balance")
+    preview(payer, "sample-1;1", "An earlier transaction of this account is still on its way", table_id="may")
+    assert received() == [0, 200, 0]

@@ -221,11 +221,13 @@ class AccountPast:
     def require_current(self, payment_id: str, *, transactions: int, again: bool) -> None:
         """Raise Refused if the node may be behind, unless `again` follows such a refusal of this id.
 
-        One transaction with the first nonce after the node's blocks is safe there: it competes with the first one that
+        One transaction with the first nonce after the final blocks is safe there: it competes with the first one that
         the node lacks.
         """
         note, warning = horizon_in(self.status).note, f"behind {payment_id}"
-        is_first = all(one.block is not None or key in self.lost.replaceable for key, one in self.transactions.items())
+        final_height = int(self.status["finalized"]["number"])
+        unsettled = {key for key, one in self.transactions.items() if one.block is None or one.block > final_height}
+        is_first = unsettled <= self.lost.replaceable
         is_safe = not note or (transactions == 1 and self.sent.next_nonce is not None and is_first)
         if not is_safe and not (again and warning in self.log.warned):
             self.log.append(warned=warning)

@@ -103,14 +103,7 @@ class TablePayer:
                 if await is_known(self._client, sent):
                     continue
                 if sent["hash"] in self._past.lost.displaced:
-                    self._plan.note_displaced()
-                    raise Refused(
-                        "outcome-unknown",
-                        f"an earlier attempt has sent {sent['hash']}, and a block that is not final has given its "
-                        "nonce or coins to another transaction, so only a fork can still pay it. Repeat the command "
-                        "once that block is final. On a chain without finality, wait until the block is deep enough, "
-                        "and repeat the command with --again, which pays the row anew",
-                    ) from None
+                    raise self._refusal_of_displaced(sent) from None
                 if self._has_coins or has_rival(error) or not is_refusal(error):
                     raise Refused(
                         "outcome-unknown",
@@ -120,6 +113,19 @@ class TablePayer:
                     ) from None
                 self._past.lost.refused.add(sent["hash"])
         return bool(lost)
+
+    def _refusal_of_displaced(self, sent: Sent) -> Refused:
+        # A script that always passes --again must not give up a row by a mere retry.
+        way_out = "run the command once without --again, and then with it"
+        if not self._plan.answers.again:
+            self._plan.note_displaced()
+            way_out = "repeat the command with --again"
+        return Refused(
+            "outcome-unknown",
+            f"an earlier attempt has sent {sent['hash']}, and a block that is not final has given its nonce or coins "
+            "to another transaction, so only a fork can still pay it. Repeat the command once that block is final. On "
+            f"a chain without finality, wait until the block is deep enough, and {way_out}, which pays the row anew",
+        )
 
     def _unpaid(self) -> list[tuple[Line, Row]]:
         """Return the unpaid rows in the order of their sending.

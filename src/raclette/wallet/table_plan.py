@@ -52,6 +52,7 @@ class TablePlan:
         self.lines = sorted(
             lines, key=lambda one: (one.payment.id, one.to.address, one.payment.wei, one.payment.message)
         )
+        self.answers = Answers()
         self.was_paid = False  # whether `make` has found nothing left to pay or to answer
         self._kind: Ids = "rows"
         self._name = self._old_name = ""  # of a table whose rows have no ids of their own
@@ -89,6 +90,7 @@ class TablePlan:
 
         For a finished table without ids, `answers.again` begins the next round.
         """
+        self.answers = answers
         await self.past.refresh()
         records = stored_ids(self.past.wallet, self.past.chain.genesis)
         if self.lines[0].payment.id:
@@ -105,7 +107,7 @@ class TablePlan:
             await self._give_up_displaced()
         self._planned_height = max((one.block or 0 for one in self.past.transactions.values()), default=0)
         self.was_paid = self.is_done()
-        self._answer(answers)
+        self._answer()
         if (missing := self.in_state("not paid")) and not self.in_state(*IN_DOUBT):
             self.past.require_current(self.rows[0].id, transactions=len(missing), again=answers.again)
             self.past.require_whole(self.rows[0].id, again=answers.again)
@@ -115,7 +117,7 @@ class TablePlan:
         number = max(self._last_round(rounds), 1)
         await self._begin_under(rounds.name(number), rounds.old_name(number), records)
         note = horizon_in(self.past.status).note
-        if again and note and self.finished_at() is not None and self.unsettled():
+        if note and self.finished_at() is not None and not self.is_done():
             raise Refused(
                 "past-unknown",
                 f"this wallet has paid the table before, in blocks that the node lacks. {note} Nothing was sent now. "
@@ -197,7 +199,12 @@ class TablePlan:
         self._skipped = {number: one for number, one in self._skipped.items() if one.reference in alive}
         verdicts = reconcile(rows, self._payments, self._kind, self._begun_at())
         skips = self._log.skipped.copy()  # an answer holds for as many rows as it was given for
-        for line, row, (state, payment) in zip(self.lines, rows, verdicts, strict=True):
+        # Among equal rows, a logged skip belongs to the lines for which the user has given it.
+        order = [
+            (one.payment.line not in self._skipped, one.payment.line not in self.answers.skipped) for one in self.lines
+        ]
+        for at in sorted(range(len(rows)), key=order.__getitem__):
+            line, row, (state, payment) = self.lines[at], rows[at], verdicts[at]
             number, line.earlier = line.payment.line, payment
             if payment is not None and state == "paid" and payment.hash not in past.lost.unconfirmed:
                 line.state = self._progress_of(past.transactions[payment.hash])
@@ -228,9 +235,9 @@ class TablePlan:
             return "pending"
         return "failed" if not earlier.succeeded else "paid" if earlier.sent["hash"] in self.awaited else "paid before"
 
-    def _answer(self, answers: Answers) -> None:
+    def _answer(self) -> None:
         """Apply the answers to the lines in doubt. `note_begun` logs them."""
-        begun_at = self._begun_at()
+        answers, begun_at = self.answers, self._begun_at()
         later = set(() if begun_at is None else self._payments[begun_at:])
         unanswered = self._log.listed - Counter(self._questions("skipped"))
         for line, row in zip(self.lines, self.rows, strict=True):
@@ -273,7 +280,7 @@ class TablePlan:
 
     def note_listed(self) -> None:
         """Remember that the user has seen the doubts, so that the next command's options answer them."""
-        self._log.append(listed=self._questions(*IN_DOUBT, "skipped"))
+        self._log.append(listed=self._questions(*IN_DOUBT, "skipped", "not paid"))  # `again` may have answered some
 
     def _questions(self, *states: LineState) -> list[tuple[str, str, int]]:
         pairs = zip(self.lines, self.rows, strict=True)
@@ -287,6 +294,10 @@ class TablePlan:
     def finished_at(self) -> float | None:
         """Return the time of the table's last payment, if this wallet has reported it as finished."""
         return None if self.rows[0].id in self._log.unfinished else self._log.finished.get(self.rows[0].id)
+
+    def reported_at(self) -> float | None:
+        """Return the last `finished_at`, also if the table has been begun again since."""
+        return self._log.finished.get(self.rows[0].id)
 
     def unsettled(self) -> list[Earlier]:
         """Return the transactions without a block that count for a line, by nonce."""

@@ -204,11 +204,15 @@ async def _finish(client: RpcClient, plan: TablePlan, first_block: int | None) -
     `first_block` is that of the oldest payment which an earlier command has made.
     """
     paid_at = earlier_at = now = time.time()
-    if not plan.has_ids and first_block is not None:
+    # A table without ids cannot grow. So if it was reported before, this run has only given the node what it lacked.
+    reported_at = plan.reported_at() if plan.was_paid or not plan.has_ids else None
+    if not plan.has_ids and reported_at:
+        earlier_at = reported_at
+    elif not plan.has_ids and first_block is not None:
         block = plan.last_block() if plan.was_paid else first_block
-        earlier_at = plan.finished_at() or (await _times_of(client, [block])).get(block, 0)
-    if plan.was_paid:
-        paid_at = plan.finished_at() or earlier_at
+        earlier_at = (await _times_of(client, [block])).get(block, 0)
+    if plan.was_paid or reported_at:
+        paid_at = reported_at or earlier_at
     with suppress(OSError):  # the next table then stops and asks
         plan.note_reported(paid_at)
     if abs(now - earlier_at) > RETRIES_S:  # a time in the future comes from a wrong clock, and tells nothing

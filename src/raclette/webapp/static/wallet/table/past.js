@@ -68,6 +68,8 @@ export class Past {
     const past = new Past(await readLog());
     Object.assign(past, { nonce, isWhole: own.length >= nonce && former.isWhole });
     const shown = new Set(own.map(item => item.hash));
+    // A fork can revive a row that has lost its nonce, until the rival is safe.
+    if (unsettled(address).some(({ hash }) => hash in past.log.ids && !shown.has(hash))) throw new Error(WAITING);
     const hidden = Object.entries(past.log.ids).filter(([hash]) => own.length < nonce && !shown.has(hash));
     past.hiddenIds = new Set(hidden.flatMap(([, ids]) => ids));
     // A failed transaction has the amount 0.
