@@ -115,7 +115,7 @@ def test_finished_table_is_paid_again_only_on_request(chain, shell):
     assert [pay(shell, *options).code for options in (["--again"], [])] == [0, 0]
     assert balances(shell) == [2, 4, 6, 8, 10, 12]
     Path("wages.csv").write_text(Path("wages.csv").read_text().replace(",6", ",7"))
-    assert "5 of the rows may be paid already" in pay(shell).err
+    assert "6 of the rows may be paid already" in pay(shell).err
     assert [pay(shell, "--id", month).code for month in ("may", "may", "june")] == [0] * 3
     assert balances(shell) == [4, 8, 12, 16, 20, 26]
 

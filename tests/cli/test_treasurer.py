@@ -3,8 +3,9 @@
 Asked about a doubtful row, the treasurer answers truthfully, by the payment that the command lists. No run may then
 take a person beyond what the table says, and the advice must lead to a finished table.
 
-Two things are left out, since no wallet can tell them from next month's table: a new id for a table that is finished,
-and a changed amount in a paid row together with a change of the wallet.
+Three things are left out, since no wallet can tell them from next month's table: a new id for a table that is finished,
+a changed amount in a paid row together with a change of the wallet, and changes in all rows of a finished table without
+ids.
 """
 
 import random
@@ -173,6 +174,8 @@ class Treasurer:
             if (done := self.run(*options)).code == KILLED:
                 return
             if (options := self.advised(done)) is None:
+                if self.ids == "none" and not self.was_finished:
+                    self.unchanged = self.wages[0]
                 self.was_finished = True
                 assert self.has_edited_paid or self.received() == self.owed()
                 return
@@ -188,7 +191,7 @@ class Treasurer:
             if key not in self.signed_before
         )
         is_signed = any(self.person_of[one.payee] == wage.person for purposes in outputs for one in purposes)
-        if is_signed and (self.travels or self.was_finished):
+        if is_signed and (self.travels or wage is self.unchanged):
             return
         self.has_edited_paid |= is_signed
         owed = self.owed()
@@ -247,7 +250,7 @@ class Treasurer:
     def begin_month(self, month):
         self.month, self.digits, self.signed_before = month, 3, set(self.signed)
         self.was_finished = self.has_edited_paid = self.was_asked = False
-        self.spellings_used, self.reduced = set(), Counter()
+        self.spellings_used, self.reduced, self.unchanged = set(), Counter(), None
 
     def pay_month(self, month):
         self.begin_month(month)

@@ -5,7 +5,7 @@ The page's `wallet/table/reconcile.js` decides alike, and both run `tests/wallet
 """
 
 from collections import defaultdict, deque
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from typing import Literal, NamedTuple
 
 # Where the rows' ids come from: a single command's --id, a column, the table's --id, or the table's own contents.
@@ -85,17 +85,23 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
     if ids != "single":
         # An amount may have been edited after it was paid. Any of that person's open rows can be the edited one.
         listed = {verdict.payment for verdict in verdicts.values()}
+        related = related_ids(rows, listed)
         later = set(() if begun_at is None else payments[begun_at:])
         edited = {
             payment.purpose.payee: payment
             for payment in reversed(unexplained)
             if payment not in listed and payment.origin != "dismissed"
-            if payment.origin == "unfinished" or payment in later or not table_ids.isdisjoint(payment.ids)
+            if payment.origin == "unfinished" or payment in later or not related.isdisjoint(payment.ids)
         }
         for at, row in list(_open(rows, verdicts)):
             if row.purpose.payee in edited:
                 verdicts[at] = Verdict("doubtful", edited[row.purpose.payee])
     return [verdicts.get(at, Verdict("unpaid")) for at in range(len(rows))]
+
+
+def related_ids(rows: Iterable[Row], matched: Iterable[Paid | None]) -> set[str]:
+    """Return the rows' ids, and those of their payments: an edited table without ids has another id than before."""
+    return {row.id for row in rows}.union(*(payment.ids for payment in matched if payment is not None))
 
 
 def _open(rows: Sequence[Row], verdicts: dict[int, Verdict]) -> Iterator[tuple[int, Row]]:

@@ -15,7 +15,7 @@ from raclette.wallet.horizons import horizon_in
 from raclette.wallet.names import Recipient
 from raclette.wallet.payment_ids import Rounds, command_id, is_round, name_in, table_id, table_of_old_row
 from raclette.wallet.payment_tables import Payment
-from raclette.wallet.reconciliation import Ids, Paid, Purpose, Row, reconcile
+from raclette.wallet.reconciliation import Ids, Paid, Purpose, Row, reconcile, related_ids
 from raclette.wallet.send_records import RETRIES_S, stored_ids, transactions_in
 
 type LineState = Literal[
@@ -257,12 +257,12 @@ class TablePlan:
         # Further payments would raise the same doubt about these lines.
         shown = {line.earlier for line in self.lines}
         payees = {line.earlier.purpose.payee for line in self.lines if line.earlier and line.state == "not paid"}
-        ids = {row.id for row in self.rows}
+        ids, related = {row.id for row in self.rows}, related_ids(self.rows, shown)
         self._dismissed.update(
             one.reference
-            for at, one in enumerate(self._payments)
+            for one in self._payments
             if one.purpose.payee in payees and one not in shown
-            if one.origin == "unfinished" or not ids.isdisjoint(one.ids) or (begun_at is not None and at >= begun_at)
+            if one.origin == "unfinished" or one in later or not related.isdisjoint(one.ids)
         )
         if answers.drops:
             answered = (

@@ -12,7 +12,7 @@ import { compareRows, markOf, Rounds, rowId, tableId } from "./ids.js";
 import { keepProgress, keepRows, keyOfTable } from "./kept.js";
 import { changeLog, countFor } from "./log.js";
 import { Past } from "./past.js";
-import { grouped, reconcile } from "./reconcile.js";
+import { grouped, reconcile, relatedIds } from "./reconcile.js";
 
 /**
  * @import {Outgoing} from "../../lib/outbox.js"
@@ -169,6 +169,10 @@ function logBegun({ parts, payments, key, height }) {
   const counted = new Set(parts.flatMap(part => part.paidBy?.hash ?? []));
   const repeated = missingParts(parts).filter(part => part.earlier);
   const earlierTo = grouped(payments, one => one.payee);
+  const related = relatedIds(
+    parts.map(part => part.markedAs),
+    parts.map(part => part.earlier),
+  );
   return changeLog(log => {
     for (const { markedAs, paidBy, earlier, value } of parts) {
       log.unfinished[markedAs] ??= height;
@@ -184,7 +188,7 @@ function logBegun({ parts, payments, key, height }) {
         ?.filter(
           one =>
             one.origin === "unfinished" ||
-            one.ids.includes(markedAs) ||
+            one.ids.some(id => related.has(id)) ||
             (one.item.block ?? 0) > log.unfinished[markedAs],
         );
       for (const { item } of [earlier ?? [], further ?? []].flat())

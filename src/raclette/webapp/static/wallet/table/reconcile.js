@@ -53,9 +53,7 @@ export function reconcile(rows, payments, ids, begunAt = payments.length) {
     judgeOpenRows("taken", row => carriers.get(row.id));
   }
   const tableIds = new Set(rows.map(row => row.id));
-  /** @param {P} payment */
-  const carriesId = payment => payment.ids.some(id => tableIds.has(id));
-  const first = ids === "table" ? payments.findIndex(carriesId) : -1;
+  const first = ids === "table" ? payments.findIndex(payment => payment.ids.some(id => tableIds.has(id))) : -1;
   const start = ids === "none" ? 0 : Math.min(begunAt, first < 0 ? begunAt : first);
   const unexplained = payments.filter(payment => !explained.has(payment));
   const trusted = new Set(payments.slice(0, start).filter(payment => payment.origin === "settled"));
@@ -63,14 +61,23 @@ export function reconcile(rows, payments, ids, begunAt = payments.length) {
   judgeOpenRows("doubtful", row => equal.get(purposeOf(row))?.shift());
   if (ids !== "single") {
     const [listed, later] = [used(), new Set(payments.slice(begunAt))];
+    const related = relatedIds(tableIds, listed);
     const edited = unexplained
       .filter(payment => !listed.has(payment) && payment.origin !== "dismissed")
-      .filter(payment => payment.origin === "unfinished" || later.has(payment) || carriesId(payment));
+      .filter(
+        payment => payment.origin === "unfinished" || later.has(payment) || payment.ids.some(id => related.has(id)),
+      );
     const byPayee = new Map(edited.map(payment => [payment.payee, payment]));
     judgeOpenRows("doubtful", row => byPayee.get(row.payee));
   }
   return verdicts;
 }
+
+/**
+ * Return the rows' ids, and those of their payments: an edited table without ids has another id than before.
+ * @type {(ids: Iterable<string>, matched: Iterable<Paid | undefined>) => Set<string>}
+ */
+export const relatedIds = (ids, matched) => new Set([...ids, ...[...matched].flatMap(payment => payment?.ids ?? [])]);
 
 /** @type {<P extends Paid>(rows: Wanted[], payments: P[]) => Verdict<P>[]} */
 function matchById(rows, payments) {
