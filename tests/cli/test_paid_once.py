@@ -247,6 +247,49 @@ def test_finished_table_without_ids_stops_after_twelve_hours(chain, shell, monke
     assert balances(shell) == [2, 4, 6, 8, 10, 12]
 
 
+@pytest.mark.parametrize("is_edited", [False, True])
+def test_skip_reaches_no_row_that_again_has_answered_unlisted(chain, shell, monkeypatch, is_edited):
+    write_table()
+    assert pay(shell).code == 0
+    monkeypatch.setattr(time, "time", lambda now=time.time: now() + 31 * 86_400)
+    Path("wages.csv").write_text(Path("wages.csv").read_text().replace(",6", f",{6 + is_edited}"))
+    assert shell("send", PAYEES[0], "1").code == 0  # an advance
+    assert [pay(shell, "--again", *answer).code for answer in ((), ("--skip-doubtful", "all"))] == [REFUSED, 0]
+    assert balances(shell) == [2, 4, 6, 8, 10, 12 + is_edited]
+
+
+@pytest.mark.parametrize("ids", ["table", "rows"])
+@pytest.mark.parametrize("is_begun", [False, True])
+def test_row_that_another_wallet_has_skipped_is_not_paid_unasked(chain, shell, monkeypatch, ids, is_begun):
+    write_table(ids="may" * (ids == "rows"))
+    options = ("--id", "may") * (ids == "table")
+    assert shell("send", PAYEES[0], "1").code == 0
+    if is_begun:
+        with killed_at(monkeypatch, SigningLog, "note_signed", 1):
+            assert pay(shell, *options).code == 137
+    for wallet in "laptop", "wallet":
+        codes = [pay(shell, *options, *answer, wallet=wallet).code for answer in ((), ("--skip-doubtful", "all"))]
+        assert (codes, balances(shell)) == ([REFUSED, 0], [1, 2, 3, 4, 5, 6])
+
+
+@on_bank
+@pytest.mark.parametrize("wallet", ["wallet", "laptop"])
+def test_again_does_not_mix_next_month_into_an_old_table_without_ids(chain, shell, monkeypatch, wallet):
+    write_table()
+    with killed_at(monkeypatch, SigningLog, "note_signed", 3):
+        assert pay(shell).code == 137
+    Path("wages.csv").write_text(Path("wages.csv").read_text().replace(",6", ",7"))
+    assert [pay(shell, *answer).code for answer in ((), ("--skip-doubtful", "all"))] == [REFUSED, 0]
+    monkeypatch.setattr(time, "time", lambda now=time.time: now() + 31 * 86_400)
+    if wallet == "wallet":  # the other wallet lacks the skips of the edited table, and this one those of the original
+        write_table()
+    for _ in range(2):
+        assert "give it an --id" in " ".join(pay(shell, "--again", wallet=wallet).err.split())
+    assert balances(shell) == [1, 2, 3, 4, 5, 7]
+    assert any(pay(shell, "--id", "june", *answer, wallet=wallet).code == 0 for answer in ((), ("--again",)))
+    assert balances(shell)[:5] == [2, 4, 6, 8, 10]
+
+
 @on_bank
 def test_again_that_is_left_over_from_an_interrupted_command_pays_no_unlisted_row(chain, shell, monkeypatch):
     write_table()

@@ -250,6 +250,26 @@ def test_page_and_command_recognise_each_others_rows(network, payer, received, t
     assert received() == [325, 100, 1700]
 
 
+def test_row_that_the_command_has_skipped_is_not_paid_unasked(network, payer, received, tmp_path):
+    preview(payer, "sample-2;2", "Total 2.00", table_id="advance")
+    payer.use("Pay 2.00", "Done")
+    table = tmp_path / "wages.csv"
+    table.write_text("sample-1;1\nsample-2;2")
+    command = ("send", "--table", table, "--id=may", "--yes")
+    assert [network.attempt(*command, *answer).returncode for answer in ((), ["--skip-doubtful=all"])] == [5, 0]
+    preview(payer, table.read_text(), "1 row may be paid already", table_id="may")
+    assert received() == [100, 200, 0]
+
+
+def test_next_month_is_not_mixed_into_an_old_table_without_ids(network, proxy, payer, received):
+    interrupt(network, proxy, payer, received)
+    network.run("send", "sample-2", "2")
+    payer.ask("{ const now = Date.now; Date.now = () => now() + 13 * 3_600_000; } 0")
+    preview(payer, ROWS, "1 row may be paid already")
+    payer.use(PAY_THEM, "give it an id")
+    payer.use(SKIP_THEM, "Still to pay 3.00")
+
+
 def test_page_stops_at_a_history_that_lacks_transactions(network, proxy, payer):
     proxy.changes["page_activity"] = lambda page: page | {"rows": []}
     network.run("send", "sample-1", "1")

@@ -4,6 +4,7 @@ A *recovery* moves a member of a community to a new address. So the payer's paym
 and each payee is named by its present address.
 """
 
+import time
 from collections import defaultdict
 from collections.abc import Container, Iterable, Sequence
 from pathlib import Path
@@ -15,7 +16,7 @@ from raclette.ledgers.traits import TREASURY
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.wallet.account_transactions import AccountTransactions, Earlier
-from raclette.wallet.chain_facts import status_of
+from raclette.wallet.chain_facts import block_times, status_of
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.horizons import horizon_in
@@ -24,7 +25,7 @@ from raclette.wallet.payment_ids import MarkSearch, is_round, name_in
 from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.pruned_nodes import first_in
 from raclette.wallet.reconciliation import Origin, Paid, Row, Verdict, reconcile
-from raclette.wallet.send_records import Request, has_record_of
+from raclette.wallet.send_records import RETRIES_S, Request, has_record_of
 from raclette.wallet.signing_log import SigningLog
 
 
@@ -160,15 +161,16 @@ class AccountPast:
 
     def _origin(self, transaction_hash: str, reference: str, ids: Sequence[str], wanted: set[str]) -> Origin:
         dismissed_for = self.log.dismissed.get(reference, set())
+        is_own = transaction_hash in self.log.nonces or reference in self.log.adopted
+        is_own = is_own or has_record_of(self.wallet, self.chain, transaction_hash)
         # That a payment was not meant for one table says nothing of its own, which may be continued under other ids.
         if ids and ids[-1] in self.log.unfinished and dismissed_for.isdisjoint(wanted):
-            return "unfinished"
+            return "unfinished" if is_own or ids[-1] not in wanted else "foreign"
         if dismissed_for:
             return "dismissed"
         if transaction_hash in self._left_open and self.log.finished.keys().isdisjoint(ids):
             return "unfinished"
-        is_own = transaction_hash in self.log.nonces or reference in self.log.adopted
-        return "settled" if is_own or has_record_of(self.wallet, self.chain, transaction_hash) else "foreign"
+        return "settled" if is_own else "foreign"
 
     def place_of(self, transaction_hash: str) -> str:
         """Describe where a transaction is, to follow the word "is"."""
@@ -177,6 +179,10 @@ class AccountPast:
         if transaction_hash in self.lost.unconfirmed:
             return "perhaps in a block that this node has pruned"
         return "signed, but unknown to this node" if transaction_hash in self.lost else "pending"
+
+    async def is_recent(self, block: int) -> bool:
+        """Return whether the node has a block, and its time is within `RETRIES_S` of this computer's."""
+        return abs(time.time() - (await block_times(self._client, [block])).get(block, 0)) <= RETRIES_S
 
     async def check(self, sent: Sent, payment_id: str, *, again: bool) -> None:
         """Let a command's newly signed transaction pass if its id is new. Raises SentBefore and Refused.

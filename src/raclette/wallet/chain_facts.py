@@ -5,7 +5,7 @@ know only the second. That port offers neither the status nor blocks, so most fu
 `page_chain`. A *sample chain* is a throwaway chain for trying things out.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -47,6 +47,14 @@ async def genesis_of(client: RpcClient) -> str:
 async def fingerprint_of(client: RpcClient) -> bytes:
     """Return the hash of the genesis block, as the node states it."""
     return bytes.fromhex((await genesis_of(client))[2:])
+
+
+async def block_times(client: RpcClient, blocks: Sequence[int]) -> dict[int, int]:
+    """Return the timestamps of those blocks that the node has."""
+    with suppress(RpcError):  # it has pruned one
+        headers = await client.call_each("eth_getBlockByNumber", [(hex(number), False) for number in blocks])
+        return {number: int(one["timestamp"], 16) for number, one in zip(blocks, headers, strict=True) if one}
+    return {}
 
 
 async def is_sample_chain(client: RpcClient) -> bool:

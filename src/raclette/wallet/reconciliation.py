@@ -76,7 +76,9 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
     # A new id says that the rows differ from the settled payments before it. Later ones may have continued the table.
     table_ids = {row.id for row in rows}
     starts = [at for at, payment in enumerate(payments) if ids == "table" and not table_ids.isdisjoint(payment.ids)]
-    start = 0 if ids == "none" else min([*starts, len(payments) if begun_at is None else begun_at])
+    # Another wallet that has paid rows may have skipped others for any equal payment.
+    is_shared = any(payment.origin == "foreign" and not table_ids.isdisjoint(payment.ids) for payment in payments)
+    start = 0 if ids == "none" or is_shared else min([*starts, len(payments) if begun_at is None else begun_at])
     unexplained = [payment for payment in reversed(payments) if payment not in explained]
     equal = _suspects(unexplained, trusted={payment for payment in payments[:start] if payment.origin == "settled"})
     for at, row in list(_open(rows, verdicts)):

@@ -54,6 +54,8 @@ class TablePlan:
         )
         self.answers = Answers()
         self.was_paid = False  # whether `make` has found nothing left to pay or to answer
+        # A table without ids that was partly paid long ago, so that `again` may mean its rows or its next round.
+        self.is_stale = False
         self._kind: Ids = "rows"
         self._name = self._old_name = ""  # of a table whose rows have no ids of their own
         self._is_next_round = False  # whether `again` repeats a finished table without ids
@@ -107,6 +109,9 @@ class TablePlan:
             await self._give_up_displaced()
         self._planned_height = max((one.block or 0 for one in self.past.transactions.values()), default=0)
         self.was_paid = self.is_done()
+        if not self.has_ids and self.in_state(*IN_DOUBT) and (paid := self.in_state("paid before")):
+            blocks = (self.past.transactions[line.earlier.hash].block or 0 for line in paid if line.earlier)
+            self.is_stale = not await self.past.is_recent(min(blocks))
         self._answer()
         if (missing := self.in_state("not paid")) and not self.in_state(*IN_DOUBT):
             self.past.require_current(self.rows[0].id, transactions=len(missing), again=answers.again)
@@ -250,7 +255,7 @@ class TablePlan:
             is_bygone = not self.has_ids and earlier not in later and self._is_of_past_table(earlier)
             if number in answers.skipped and was_asked:
                 line.state, self._skipped[number] = "skipped", earlier
-            elif answers.again and line.state == "doubtful" and (was_asked or is_bygone):
+            elif answers.again and line.state == "doubtful" and not self.is_stale and (was_asked or is_bygone):
                 line.state = "not paid"
                 self._repeated.add(number)
                 self._dismissed.add(earlier.reference)
@@ -280,7 +285,10 @@ class TablePlan:
 
     def note_listed(self) -> None:
         """Remember that the user has seen the doubts, so that the next command's options answer them."""
-        self._log.append(listed=self._questions(*IN_DOUBT, "skipped", "not paid"))  # `again` may have answered some
+        shown = self._questions(*IN_DOUBT)
+        # Equal rows share a question, so those that are answered already count too.
+        answered = filter(set(shown).__contains__, self._questions("skipped", "not paid"))
+        self._log.append(listed=[*shown, *answered])
 
     def _questions(self, *states: LineState) -> list[tuple[str, str, int]]:
         pairs = zip(self.lines, self.rows, strict=True)

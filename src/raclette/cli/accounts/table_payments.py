@@ -29,6 +29,7 @@ from raclette.primitives.spelling import id_key, quoted
 from raclette.store.table_files import read_table
 from raclette.wallet import operations
 from raclette.wallet.account_past import AccountPast
+from raclette.wallet.chain_facts import block_times
 from raclette.wallet.client import RpcClient
 from raclette.wallet.currency import currency_of
 from raclette.wallet.folder import Wallet
@@ -36,7 +37,6 @@ from raclette.wallet.names import Names, Recipient, with_address
 from raclette.wallet.payment_ids import is_round, name_in
 from raclette.wallet.payment_tables import Payment, payments_listed, plain_rows
 from raclette.wallet.reconciliation import Paid
-from raclette.wallet.rpc_errors import RpcError
 from raclette.wallet.send_records import RETRIES_S
 from raclette.wallet.sending import refuse_high_fee, request_of
 from raclette.wallet.table_payments import TablePayer
@@ -210,7 +210,7 @@ async def _finish(client: RpcClient, plan: TablePlan, first_block: int | None) -
         earlier_at = reported_at
     elif not plan.has_ids and first_block is not None:
         block = plan.last_block() if plan.was_paid else first_block
-        earlier_at = (await _times_of(client, [block])).get(block, 0)
+        earlier_at = (await block_times(client, [block])).get(block, 0)
     if plan.was_paid or reported_at:
         paid_at = reported_at or earlier_at
     with suppress(OSError):  # the next table then stops and asks
@@ -232,14 +232,6 @@ async def _finish(client: RpcClient, plan: TablePlan, first_block: int | None) -
         )
 
 
-async def _times_of(client: RpcClient, blocks: Sequence[int]) -> dict[int, int]:
-    """Return the timestamps of those blocks that the node has."""
-    with suppress(RpcError):  # it has pruned one
-        headers = await client.call_each("eth_getBlockByNumber", [(hex(number), False) for number in blocks])
-        return {number: int(one["timestamp"], 16) for number, one in zip(blocks, headers, strict=True) if one}
-    return {}
-
-
 async def _refuse_doubts(
     client: RpcClient, plan: TablePlan, currency: Currency | None, *, sent: int, again: bool
 ) -> NoReturn:
@@ -247,7 +239,7 @@ async def _refuse_doubts(
     past, show = plan.past, partial(show_money, currency=currency)
     doubts = [(line, line.earlier) for line in _in_order(plan.in_state(*IN_DOUBT)) if line.earlier is not None]
     block_of = {earlier.hash: past.transactions[earlier.hash].block for _, earlier in doubts}
-    times = await _times_of(client, sorted(set(filter(None, block_of.values()))))
+    times = await block_times(client, sorted(set(filter(None, block_of.values()))))
 
     def described(line: Line, earlier: Paid) -> str:
         when = f" of {format_utc(times[block])}" if (block := block_of[earlier.hash]) in times else ""
@@ -280,6 +272,14 @@ async def _refuse_doubts(
     if taken := plan.in_state("id taken"):
         problem = f"line {_in_order(taken)[0].payment.line}: its id has sent other contents"
         raise Refused("id-taken", f"{problem}. {so_far}. {skip}; to pay a listed row as well, give it a new id")
+    if plan.is_stale:
+        raise Refused(
+            "repeated-late",
+            f"this table has no ids, and was begun over {RETRIES_S // 3_600} hours ago; {len(doubts):,} of its other "
+            f"rows may be paid too, as listed above. {so_far}. To pay the whole table once more, give it an --id. To "
+            "finish it instead, add --skip-doubtful all, and pay separately any listed row whose payment was for "
+            "something else",
+        )
     repeat = "repeat the command with --again" if again else "add --again"
     raise Refused(
         "equal-payment",

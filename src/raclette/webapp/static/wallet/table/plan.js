@@ -33,11 +33,15 @@ import { grouped, reconcile, relatedIds } from "./reconcile.js";
  * @property {string} key That of the table while it is unfinished.
  * @property {Record<string, string>} keptUnder By id, the keys of other tables.
  * @property {number | null} round Null if the user has given the ids.
+ * @property {boolean} isStale Whether it has no ids, and was partly paid so long ago that its next round may be meant.
  * @property {number} height The block of the account's last payment before the plan.
  * @property {number} nonce That of the next payment. Any other shows that the search is outdated.
  * @property {string} genesisHash
  * @property {boolean} isWhole Whether the search has covered all transactions of the account.
  */
+
+// As in `wallet/send_records.py`.
+const RETRIES_S = 12 * 3_600;
 
 /** @param {{hash: string, time?: number}} payment */
 export const referenceOf = ({ hash, time }) =>
@@ -96,7 +100,9 @@ export async function planTable(table, repeatedRound) {
   const [key, payments] = [keyOfTable(ids), past.payments(ids)];
   const keptUnder = past.log.kept;
   const { genesisHash } = session.chain;
-  return { table, parts, payments, key, keptUnder, round, height, nonce, genesisHash, isWhole };
+  const now = Date.now() / 1_000;
+  const isStale = round !== null && parts.some(part => Math.abs(now - (part.paidBy?.time ?? now)) > RETRIES_S);
+  return { table, parts, payments, key, keptUnder, round, isStale, height, nonce, genesisHash, isWhole };
 }
 
 /**

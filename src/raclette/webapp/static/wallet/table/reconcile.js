@@ -53,8 +53,11 @@ export function reconcile(rows, payments, ids, begunAt = payments.length) {
     judgeOpenRows("taken", row => carriers.get(row.id));
   }
   const tableIds = new Set(rows.map(row => row.id));
-  const first = ids === "table" ? payments.findIndex(payment => payment.ids.some(id => tableIds.has(id))) : -1;
-  const start = ids === "none" ? 0 : Math.min(begunAt, first < 0 ? begunAt : first);
+  /** @param {P} payment */
+  const carriesId = payment => payment.ids.some(id => tableIds.has(id));
+  const first = ids === "table" ? payments.findIndex(carriesId) : -1;
+  const isShared = payments.some(payment => payment.origin === "foreign" && carriesId(payment));
+  const start = ids === "none" || isShared ? 0 : Math.min(begunAt, first < 0 ? begunAt : first);
   const unexplained = payments.filter(payment => !explained.has(payment));
   const trusted = new Set(payments.slice(0, start).filter(payment => payment.origin === "settled"));
   const equal = suspects(unexplained.toReversed(), trusted);

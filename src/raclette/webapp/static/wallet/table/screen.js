@@ -165,6 +165,12 @@ function showDoubts(screen, plan) {
       throw new Error(
         t("The id of row {line} has paid something else. To pay that row, give it a new id.", { line: taken.line }),
       );
+    if (plan.isStale && !isPaid)
+      throw new Error(
+        t(
+          "This table has no id, and was begun over twelve hours ago. To pay all of it once more, give it an id. Otherwise skip these rows, and pay any missing one separately.",
+        ),
+      );
     for (const part of ticked) answer(part, { isPaid });
     return showNext(screen, plan);
   }
