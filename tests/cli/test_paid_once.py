@@ -273,6 +273,37 @@ def test_row_that_another_wallet_has_skipped_is_not_paid_unasked(chain, shell, m
 
 
 @on_bank
+@pytest.mark.parametrize("answer", [("--again",), ("--skip-doubtful", "all")])
+def test_answer_that_leaves_a_doubt_is_asked_for_again(chain, shell, answer):
+    """The next command's options reach all the rows, so the user must see all of them."""
+    write_table()
+    assert [pay(shell, "--id", "may", wallet="laptop").code, pay(shell, "--id", "june").code] == [0, REFUSED]
+    newcomer = "0x" + "31" * 20
+    assert shell("send", newcomer, "7", "--wallet", "laptop").code == 0
+    Path("wages.csv").write_text(Path("wages.csv").read_text() + f"\n{newcomer},7")
+    refusal = " ".join(pay(shell, "--id", "june", *answer).err.split())
+    assert "7 of the rows may be paid" in refusal
+    assert ("replace --skip-doubtful by --again" in refusal) == ("all" in answer)
+    assert pay(shell, "--id", "june", "--skip-doubtful", "8", "--again").code == 0
+    assert balances(shell) == [2, 4, 6, 8, 10, 12]
+
+
+@on_bank
+@pytest.mark.parametrize("ids", ["table", "retyped", "rows", "none"])
+def test_row_that_was_skipped_for_another_amount_stays_skipped(chain, shell, monkeypatch, ids):
+    write_table(ids="may" * (ids == "rows"))
+    with killed_at(monkeypatch, SigningLog, "note_signed", 3):
+        assert pay(shell, *("--id", "may") * (ids in ("table", "retyped"))).code == 137
+    assert shell("send", PAYEES[4], "4.5").code == 0
+    options = {"table": ("--id", "may"), "retyped": ("--id", "May")}.get(ids, ())
+    assert [pay(shell, *options, *answer).code for answer in ((), ("--skip-doubtful", "all"), ())] == [REFUSED, 0, 0]
+    Path("trip.csv").write_text(f"{PAYEES[4]},4.5")
+    trip = ("send", "--table", "trip.csv", "--yes")
+    assert [shell(*trip, *answer).code for answer in ((), ("--again",))] == [REFUSED, 0]
+    assert (pay(shell, *options).code, balances(shell)) == (0, [1, 2, 3, 4, 9, 6])
+
+
+@on_bank
 @pytest.mark.parametrize("wallet", ["wallet", "laptop"])
 def test_again_does_not_mix_next_month_into_an_old_table_without_ids(chain, shell, monkeypatch, wallet):
     write_table()

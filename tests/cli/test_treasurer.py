@@ -123,6 +123,12 @@ class Treasurer:
         del coins[PAYER]
         return coins
 
+    def signed_for(self):
+        """Return the persons for whom a payment has been signed this month."""
+        signed = (sent for key, sent in self.signed.items() if key not in self.signed_before)
+        outputs = (one for sent in signed for one in described(sent, fields_of(sent, CHAIN_ID)).purposes)
+        return {self.person_of[one.payee] for one in outputs}
+
     def owed(self):
         return sum((Counter({wage.person: wage.coins}) for wage in self.wages), Counter())
 
@@ -178,6 +184,10 @@ class Treasurer:
                     self.unchanged = self.wages[0]
                 self.was_finished = True
                 assert self.has_edited_paid or self.received() == self.owed()
+                signed, self.ticks_left = set(self.signed), 0
+                repeated = self.run()
+                assert set(self.signed) == signed
+                assert repeated.code == 0 or self.has_edited_paid  # equal payments may have changed their rows
                 return
         pytest.fail("the advice does not finish the table")
 
@@ -185,12 +195,7 @@ class Treasurer:
 
     def edit(self):
         wage = self.draw.choice(self.wages)
-        outputs = (
-            described(sent, fields_of(sent, CHAIN_ID)).purposes
-            for key, sent in self.signed.items()
-            if key not in self.signed_before
-        )
-        is_signed = any(self.person_of[one.payee] == wage.person for purposes in outputs for one in purposes)
+        is_signed = wage.person in self.signed_for()
         if is_signed and (self.travels or wage is self.unchanged):
             return
         self.has_edited_paid |= is_signed
@@ -201,6 +206,15 @@ class Treasurer:
             wage.coins = self.draw.randint(1, 3)
         if is_signed:  # what is paid cannot be taken back
             self.reduced += owed - self.owed()
+
+    def pay_by_hand(self):
+        """Somebody cannot wait for the interrupted table, and gets the wage, or what is agreed instead."""
+        wage, paid = self.draw.choice(self.wages), self.received()
+        if paid and wage.person not in self.signed_for() and not (self.travels or self.was_finished):
+            coins, self.has_edited_paid = self.draw.randint(1, wage.coins), True
+            payee = checksum_address(self.keys[wage.person].address)
+            self.ticks_left = 0
+            assert self.shell("send", payee, str(coins), "--wallet", self.wallet).code == 0
 
     def extend(self):
         self.wages.append(self._new_wage())
@@ -255,6 +269,7 @@ class Treasurer:
     def pay_month(self, month):
         self.begin_month(month)
         actions = self.edit, self.extend, self.resave, self.retype, self.change_wallet, self.revive, self.recover
+        actions += (self.pay_by_hand,)
         for _ in range(self.draw.randint(1, 3)):
             self.pay(is_killed=True)
             for action in self.draw.sample(actions, self.draw.randint(1, 4)):

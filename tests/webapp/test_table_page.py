@@ -261,6 +261,16 @@ def test_row_that_the_command_has_skipped_is_not_paid_unasked(network, payer, re
     assert received() == [100, 200, 0]
 
 
+def test_row_that_was_skipped_for_another_amount_is_not_paid_unasked(network, proxy, payer, received):
+    interrupt(network, proxy, payer, received, table_id="may")
+    network.run("send", "sample-2", "1.50")
+    preview(payer, ROWS, "3 rows may be paid already", table_id="May")
+    payer.use(SKIP_THEM, "Still to pay 3.00")
+    payer.tick(SPELLING)
+    payer.use("Pay 3.00", "Done")
+    preview(payer, ROWS, "1 row may be paid already", "already paid 1.50", table_id="May")
+
+
 def test_next_month_is_not_mixed_into_an_old_table_without_ids(network, proxy, payer, received):
     interrupt(network, proxy, payer, received)
     network.run("send", "sample-2", "2")

@@ -163,11 +163,12 @@ class AccountPast:
         dismissed_for = self.log.dismissed.get(reference, set())
         is_own = transaction_hash in self.log.nonces or reference in self.log.adopted
         is_own = is_own or has_record_of(self.wallet, self.chain, transaction_hash)
+        is_unfinished = bool(ids) and ids[-1] in self.log.unfinished
         # That a payment was not meant for one table says nothing of its own, which may be continued under other ids.
-        if ids and ids[-1] in self.log.unfinished and dismissed_for.isdisjoint(wanted):
-            return "unfinished" if is_own or ids[-1] not in wanted else "foreign"
-        if dismissed_for:
+        if not dismissed_for.isdisjoint(wanted) or (dismissed_for and not is_unfinished and wanted.isdisjoint(ids)):
             return "dismissed"
+        if is_unfinished:
+            return "unfinished" if is_own or ids[-1] not in wanted else "foreign"
         if transaction_hash in self._left_open and self.log.finished.keys().isdisjoint(ids):
             return "unfinished"
         return "settled" if is_own else "foreign"

@@ -227,8 +227,9 @@ class TablePlan:
                 line.state = "id taken" if state == "taken" else "doubtful"
 
     def _begun_at(self) -> int | None:
-        """Return the number of payments before the table, if this wallet has it as unfinished."""
-        heights = [self._log.unfinished[row.id] for row in self.rows if row.id in self._log.unfinished]
+        """Return the number of payments before the table, if this wallet has it as unfinished, perhaps under other ids."""
+        ids = related_ids(self.rows, (one for one in self._payments if one.origin == "unfinished"))
+        heights = [height for one, height in self._log.unfinished.items() if one in ids]
         if not heights:
             return None
         height, earlier = min(heights), (self.past.transactions[one.hash] for one in self._payments)
@@ -245,20 +246,27 @@ class TablePlan:
         answers, begun_at = self.answers, self._begun_at()
         later = set(() if begun_at is None else self._payments[begun_at:])
         unanswered = self._log.listed - Counter(self._questions("skipped"))
+        replies, is_complete = list[tuple[Line, Paid, bool]](), True
         for line, row in zip(self.lines, self.rows, strict=True):
-            number, earlier = line.payment.line, line.earlier
-            if earlier is None or line.state not in IN_DOUBT:
+            if (earlier := line.earlier) is None or line.state not in IN_DOUBT:
                 continue
             # An option that precedes its question may be left over from an earlier command.
             was_asked = unanswered[earlier.question(row)] > 0
             unanswered[earlier.question(row)] -= 1
             is_bygone = not self.has_ids and earlier not in later and self._is_of_past_table(earlier)
-            if number in answers.skipped and was_asked:
-                line.state, self._skipped[number] = "skipped", earlier
-            elif answers.again and line.state == "doubtful" and not self.is_stale and (was_asked or is_bygone):
-                line.state = "not paid"
-                self._repeated.add(number)
-                self._dismissed.add(earlier.reference)
+            may_repeat = answers.again and line.state == "doubtful" and not self.is_stale
+            if was_asked and (may_repeat or line.payment.line in answers.skipped):
+                replies.append((line, earlier, line.payment.line in answers.skipped))
+            elif may_repeat and is_bygone:
+                self._repeat(line, earlier)
+            else:
+                is_complete = False
+        # Otherwise all these lines are listed again, since the next command's options reach them again.
+        for line, earlier, is_skipped in replies if is_complete else ():
+            if is_skipped:
+                line.state, self._skipped[line.payment.line] = "skipped", earlier
+            else:
+                self._repeat(line, earlier)
         # Further payments would raise the same doubt about these lines.
         shown = {line.earlier for line in self.lines}
         payees = {line.earlier.purpose.payee for line in self.lines if line.earlier and line.state == "not paid"}
@@ -275,6 +283,11 @@ class TablePlan:
             )
             self._dropped = {one.ids[-1] for one in answered if one.ids} - ids
 
+    def _repeat(self, line: Line, earlier: Paid) -> None:
+        line.state = "not paid"
+        self._repeated.add(line.payment.line)
+        self._dismissed.add(earlier.reference)
+
     def _is_of_past_table(self, earlier: Paid) -> bool:
         """Return whether this wallet has reported a payment as paid: in the last round, or over `RETRIES_S` ago."""
         if earlier.origin != "settled" or not earlier.ids:
@@ -285,10 +298,7 @@ class TablePlan:
 
     def note_listed(self) -> None:
         """Remember that the user has seen the doubts, so that the next command's options answer them."""
-        shown = self._questions(*IN_DOUBT)
-        # Equal rows share a question, so those that are answered already count too.
-        answered = filter(set(shown).__contains__, self._questions("skipped", "not paid"))
-        self._log.append(listed=[*shown, *answered])
+        self._log.append(listed=self._questions(*IN_DOUBT, "skipped"))  # equal rows share a question
 
     def _questions(self, *states: LineState) -> list[tuple[str, str, int]]:
         pairs = zip(self.lines, self.rows, strict=True)
@@ -322,7 +332,7 @@ class TablePlan:
                 continue
             if one.purpose != row.purpose or one.hash in self.past.lost.unconfirmed:
                 skipped.append(one.question(row))
-            elif one.ids[-1:] != (row.id,) or one.origin == "foreign":
+            if one.ids[-1:] != (row.id,) or one.origin == "foreign":
                 adopted.append((one.reference, row.id))
         references = self._dismissed - {one.reference for one in self._skipped.values()}
         repeated = (row for line, row in zip(self.lines, self.rows, strict=True) if line.payment.line in self._repeated)

@@ -85,7 +85,7 @@ def pay_table(path: Path, sending: Sender, key: AccountKey, rpc: str, options: T
             await _pay(client, plan, payer, sending.fee_max)
         _report(plan, currency, json=options.json)
         if plan.in_state(*IN_DOUBT):
-            await _refuse_doubts(client, plan, currency, sent=len(payer.sent), again=sending.again)
+            await _refuse_doubts(client, plan, currency, sent=len(payer.sent))
         if payer.waits or not plan.is_done():
             reason = f"{payer.waits}; " if payer.waits else ""
             reason += "delete a failed row whose receiver takes no money, and " * bool(plan.in_state("failed"))
@@ -232,9 +232,7 @@ async def _finish(client: RpcClient, plan: TablePlan, first_block: int | None) -
         )
 
 
-async def _refuse_doubts(
-    client: RpcClient, plan: TablePlan, currency: Currency | None, *, sent: int, again: bool
-) -> NoReturn:
+async def _refuse_doubts(client: RpcClient, plan: TablePlan, currency: Currency | None, *, sent: int) -> NoReturn:
     """List each row in doubt with its earlier payment, and raise Refused with the possible answers."""
     past, show = plan.past, partial(show_money, currency=currency)
     doubts = [(line, line.earlier) for line in _in_order(plan.in_state(*IN_DOUBT)) if line.earlier is not None]
@@ -280,7 +278,9 @@ async def _refuse_doubts(
             "finish it instead, add --skip-doubtful all, and pay separately any listed row whose payment was for "
             "something else",
         )
-    repeat = "repeat the command with --again" if again else "add --again"
+    repeat = "repeat the command with --again" if plan.answers.again else "add --again"
+    if plan.answers.skipped:
+        repeat = "replace --skip-doubtful by --again"
     raise Refused(
         "equal-payment",
         f"{len(doubts):,} of the rows may be paid already, as listed above. {so_far}. {skip}. If they were for "

@@ -43,10 +43,10 @@ export function countFor(log, hash, id) {
 export function originOf(log, { hash, peer, amount }, ids, wanted) {
   const [id, dismissedFor] = [ids.at(-1) ?? "", log.dismissed[hash] ?? []];
   // That a payment was not meant for one table says nothing of its own, unless that one is dropped.
-  const isAnswered = storage.load(log.kept[id]) ? dismissedFor.some(one => wanted.includes(one)) : dismissedFor.length;
+  const mayBeOwn = storage.load(log.kept[id]) || ids.some(one => wanted.includes(one));
+  if (mayBeOwn ? dismissedFor.some(one => wanted.includes(one)) : dismissedFor.length) return "dismissed";
   // Release 0.27 stored the last payment of each amount to each account, if the user had given it an id.
   const isOwn = hash in log.ids || storage.load(`table/${session.key.address}/${peer}/${-amount}`) === hash;
-  if (id in log.unfinished && !isAnswered) return isOwn || !wanted.includes(id) ? "unfinished" : "foreign";
-  if (dismissedFor.length) return "dismissed";
+  if (id in log.unfinished) return isOwn || !wanted.includes(id) ? "unfinished" : "foreign";
   return isOwn ? "settled" : "foreign";
 }

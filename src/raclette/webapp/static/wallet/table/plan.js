@@ -129,7 +129,13 @@ function judge(past, parts, ids) {
   const rows = parts.map(({ address, value, markedAs }) => ({ payee: address, value, id: markedAs }));
   if (ids === "rows") past.searchRows(rows);
   const payments = past.payments(rows.map(row => row.id));
-  const begun = Math.min(...rows.map(row => past.log.unfinished[row.id] ?? Infinity));
+  const payees = new Set(rows.map(row => row.payee));
+  const unfinished = payments.filter(one => one.origin === "unfinished" && payees.has(one.payee));
+  const related = relatedIds(
+    rows.map(row => row.id),
+    unfinished,
+  );
+  const begun = Math.min(...[...related].map(id => past.log.unfinished[id] ?? Infinity));
   const begunAt = payments.filter(({ item }) => (item.block ?? 0) <= begun).length;
   for (const [at, { state, payment }] of reconcile(rows, payments, ids, begunAt).entries()) {
     const doubt = state === "doubtful" || state === "taken" ? state : undefined;
@@ -180,10 +186,10 @@ function logBegun({ parts, payments, key, height }) {
     parts.map(part => part.earlier),
   );
   return changeLog(log => {
-    for (const { markedAs, paidBy, earlier, value } of parts) {
+    for (const { markedAs, paidBy, earlier } of parts) {
       log.unfinished[markedAs] ??= height;
       log.kept[markedAs] = key;
-      if (!paidBy || earlier?.item !== paidBy || earlier.value !== value) continue;
+      if (!paidBy || earlier?.item !== paidBy) continue;
       log.ids[paidBy.hash] ??= earlier.ids;
       countFor(log, paidBy.hash, markedAs);
     }
