@@ -11,6 +11,8 @@ from raclette.node.sync.patience import Patience
 from raclette.node.sync.peers import SyncPeer
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.sim.config import SimConfig
+from raclette.sim.simulate import Simulation
 
 PATIENCE_S = SyncLimits().deadline // SECOND
 LIAR, HONEST = b"liar", b"honest"
@@ -462,3 +464,33 @@ def test_heavy_validator_leaves_turns_to_a_light_one():
     downloads = validator_among({b"us": 5, b"heavy": 128, HONEST: 1}).sync._downloads
     turns = [downloads._next_peer([b"heavy", HONEST]) for _ in range(1_000)]
     assert turns.count(HONEST) == pytest.approx(250, rel=0.15)
+
+
+def test_claims_are_fetched_in_turn_and_the_heaviest_first():
+    """Neither a fetch of a named block nor a new link changes a validator's turn."""
+    seats = {b"us": 5, HONEST: 12, b"medium": 2, LIAR: 1}
+    world = validator_among(seats)
+    starter, asked = world.sync._starter, []
+    for name in HONEST, b"medium", LIAR:
+        world.serve(name, TRUE_FROM_GENESIS, silent)
+    world.sync._patience.expect(world.now, 60)
+    for turn in range(1, 7):
+        now = world.now + turn * 60 * SECOND
+        world.vanish(LIAR)
+        world.serve(LIAR, TRUE_FROM_GENESIS, silent)
+        starter._fetches.start(now - SECOND, HONEST, INVENTED[0].hash, LIAR)
+        for name, state in world.sync._peers.items():
+            starter._fetches.end(name)
+            state.requests = state.backoff_end = 0
+        starter.take_over(now, starter.claims())
+        asked += starter._fetches.running
+    assert asked == [HONEST, b"medium", LIAR] * 2
+
+
+@pytest.mark.parametrize(("protocol", "is_impatient"), [("hybrid", True), ("senate", False), ("nakamoto", False)])
+def test_miner_that_may_have_been_elected_has_the_patience_of_a_validator(protocol, is_impatient):
+    parameters = {"validators": 4} if protocol == "hybrid" else {}
+    settings = SimConfig(protocol, nodes=6, observers=1 if protocol == "hybrid" else 2, parameters=parameters)
+    nodes = [host.node for host in Simulation(settings).world.hosts[4:]]
+    assert not any(node.node_id in node.engine.validators() for node in nodes)
+    assert [node.sync._sync._patience.duration() == PATIENCE_S * SECOND for node in nodes] == [is_impatient, False]

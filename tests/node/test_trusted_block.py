@@ -135,7 +135,10 @@ class Statuses(dict):
 
 
 def prove_past(ms_per_header, validators, limit_s=600):
-    """Return the seconds of a proof of 20,000 blocks, and the headers sent. Only peers called "honest…" have them."""
+    """Return the seconds of a proof of 20,000 blocks, and the headers sent.
+
+    Only peers called "honest…" have those blocks. Those called "empty…" answer with nothing, in the time of one header.
+    """
     true, false = long_past(b"true"), long_past(b"false")
     out, events, sent = SimpleNamespace(now=0), {}, []
 
@@ -143,9 +146,11 @@ def prove_past(ms_per_header, validators, limit_s=600):
         (peer,), asked = peers, wire.parse(frame).get_headers
         request = GetHeaders(asked.request, tuple(asked.locator), asked.count)
         answer = serve_headers(true if peer.startswith(b"honest") else false, request)
+        if peer.startswith(b"empty"):
+            answer = answer._replace(items=())
         sent.append(len(answer.items))
         events[peer] = (
-            out.now + len(answer.items) * ms_per_header[peer] * MILLISECOND,
+            out.now + max(len(answer.items), 1) * ms_per_header[peer] * MILLISECOND,
             partial(proof.answered, peer, answer),
         )
 
@@ -171,6 +176,13 @@ def test_proof_does_not_wait_for_a_peer_that_sends_invented_headers_just_in_time
     """The liar's own attempt would last for 100 s."""
     seconds, _ = prove_past({b"liar": 5, b"honest": 0.25}, {b"honest", *[b"liar"] * liar_is_validator})
     assert seconds < 16
+
+
+def test_attempts_that_end_just_in_time_do_not_postpone_the_added_validators():
+    """If the peers only took turns, the honest one would wait for over 40 s."""
+    liars = {b"empty %d" % number: 9_900 for number in range(8)}
+    seconds, _ = prove_past({**liars, b"honest": 0.25}, {b"empty 6", b"empty 7", b"honest"})
+    assert seconds < 30
 
 
 def test_proof_among_equally_slow_validators_sends_few_headers_twice():

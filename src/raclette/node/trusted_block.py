@@ -189,9 +189,12 @@ class PastProof:
             peer = validators[0] if validators and self._is_validator_next else candidates[0]
             self._is_validator_next = peer not in validators
             self._main = self._start(peer, HEADERS_PER_REQUEST_MAX)
-        elif self._main is not None and self._added_from <= now:
+            # Later main attempts do not postpone the added ones, since liars can end each just before that time.
+            self._added_from = self._added_from or now + TIMEOUT
+        if self._main is not None and self._added_from <= now:
             self._added_from = now + TIMEOUT
-            if rested := [peer for peer in validators if self._records[peer].rests_until <= now]:
+            free = (peer for peer in validators if peer not in self._attempts)
+            if rested := [peer for peer in free if self._records[peer].rests_until <= now]:
                 self._start(rested[0], PROBE_HEADERS)
         due = [*map(self._deadline, self._attempts.values()), self._added_from if self._main else self._main_from]
         if later := [at for at in due if at > now]:
@@ -213,9 +216,7 @@ class PastProof:
         return attempt.began + (timeout << self._records[attempt.peer].doublings)
 
     def _start(self, peer: bytes, count: int) -> _Attempt:
-        now = self._out.now
-        attempt = self._attempts[peer] = _Attempt(peer, now, bytearray(self._base.hash))
-        self._added_from = now + TIMEOUT
+        attempt = self._attempts[peer] = _Attempt(peer, self._out.now, bytearray(self._base.hash))
         self._request_headers(attempt, count)
         return attempt
 
