@@ -4,8 +4,8 @@ Asked about a doubtful row, the treasurer answers truthfully, by the payment tha
 take a person beyond what the table says, and the advice must lead to a finished table.
 
 Three things are left out, since no wallet can tell them from next month's table: a new id for a table that is finished,
-a changed amount in a paid row together with a change of the wallet, and changes in all rows of a finished table without
-ids.
+a changed amount in a paid row together with changes of both the wallet and the ids, and changes in all rows of a
+finished table without ids.
 """
 
 import random
@@ -55,6 +55,7 @@ class Treasurer:
         self.ledger = self.draw.choice(["community", "community", "bank", "coins"])
         self.ids = self.draw.choice(["none", "table", "rows"])
         self.travels = self.draw.random() < 0.6
+        self.keeps_ids = self.travels and self.ids != "none" and self.draw.random() < 0.5
         self.keys = {person: sample_key(index) for index, person in enumerate((ADMIN, PAYER, *PAYEES))}
         self.person_of = {key.address: person for person, key in self.keys.items()}
         self.numbers, self.nonces = count(1), Counter()
@@ -160,13 +161,21 @@ class Treasurer:
             assert all(re.search(rf"line {row['line']}, .*{row['hash']}", done.err) for row in doubts)
             # A table without ids stays last month's until that is finished.
             is_last_months = any(row["hash"] in self.signed_before for row in rows if row not in doubts)
-            paid = [str(row["line"]) for row in doubts if is_last_months or row["hash"] not in self.signed_before]
+            paid = [str(row["line"]) for row in doubts if is_last_months or self.is_meant(row, doubts, done.err)]
             return ("--skip-doubtful", ",".join(paid)) * bool(paid) + ("--again",) * (len(paid) < len(doubts))
         if rows and all(row["hash"] in self.signed_before for row in rows):
             return ("--again",) if "add --again" in done.err else ()
         if done.code == REFUSED:
             assert "Omit --again" in done.err
         return None if done.code == 0 else ()
+
+    def is_meant(self, row, doubts, listing):
+        """Return whether the row's payment, or a further one to that person, is one of this month's wages."""
+        lines = "|".join(str(one["line"]) for one in doubts if one["to"] == row["to"])
+        shown = Counter(re.findall(rf"line (?:{lines}), .* as (0x\w{{64}})", listing))
+        further = shown - Counter(one["hash"] for one in doubts if one["to"] == row["to"])
+        may_be_edited = {row["hash"], *further, *(shown if self.has_edited_paid else ())}
+        return bool(may_be_edited - self.signed_before)
 
     def left_over(self):
         """Return options from the shell's history, which answer no question of this month."""
@@ -185,9 +194,11 @@ class Treasurer:
                 self.was_finished = True
                 assert self.has_edited_paid or self.received() == self.owed()
                 signed, self.ticks_left = set(self.signed), 0
-                repeated = self.run()
+                assert self.run().code == 0 or self.has_edited_paid  # equal payments may have changed their rows
+                if self.keeps_ids:
+                    self.change_wallet()
+                    self.run()
                 assert set(self.signed) == signed
-                assert repeated.code == 0 or self.has_edited_paid  # equal payments may have changed their rows
                 return
         pytest.fail("the advice does not finish the table")
 
@@ -196,7 +207,7 @@ class Treasurer:
     def edit(self):
         wage = self.draw.choice(self.wages)
         is_signed = wage.person in self.signed_for()
-        if is_signed and (self.travels or wage is self.unchanged):
+        if is_signed and ((self.travels and not self.keeps_ids) or wage is self.unchanged):
             return
         self.has_edited_paid |= is_signed
         owed = self.owed()
@@ -210,11 +221,34 @@ class Treasurer:
     def pay_by_hand(self):
         """Somebody cannot wait for the interrupted table, and gets the wage, or what is agreed instead."""
         wage, paid = self.draw.choice(self.wages), self.received()
-        if paid and wage.person not in self.signed_for() and not (self.travels or self.was_finished):
+        if (
+            paid
+            and wage.person not in self.signed_for()
+            and not self.was_finished
+            and (self.keeps_ids or not self.travels)
+        ):
             coins, self.has_edited_paid = self.draw.randint(1, wage.coins), True
             payee = checksum_address(self.keys[wage.person].address)
             self.ticks_left = 0
             assert self.shell("send", payee, str(coins), "--wallet", self.wallet).code == 0
+
+    def pay_bonus(self):
+        """Another table pays somebody meanwhile. An amount that equals a wage would hide the older equal payments."""
+        payee = checksum_address(self.keys[self.draw.choice(PAYEES)].address)
+        Path("bonus.csv").write_text(f"{payee},{self.draw.randint(4, 5)}")
+        command = (
+            "send",
+            "--table",
+            "bonus.csv",
+            "--yes",
+            "--wallet",
+            self.wallet,
+            "--id",
+            f"bonus {next(self.numbers)}",
+        )
+        before, self.ticks_left = set(self.signed), 0
+        assert any(self.shell(*command, *answer).code == 0 for answer in ((), ("--again",)))
+        self.signed_before |= self.signed.keys() - before
 
     def extend(self):
         self.wages.append(self._new_wage())
@@ -223,6 +257,8 @@ class Treasurer:
         self.draw.shuffle(self.wages)
 
     def retype(self):
+        if self.keeps_ids:
+            return
         if not self.was_finished:
             self.digits = self.draw.randint(1, 3)
         elif self.ids == "table" and self.spellings_used:  # an interrupted command, from the shell's history
@@ -239,7 +275,7 @@ class Treasurer:
                 self.world.submit(sent.raw)
 
     def recover(self):
-        person = self.draw.choice((*PAYEES, *[PAYER] * (2 * self.travels)))
+        person = self.draw.choice((*PAYEES, *[PAYER] * (2 * (self.travels and not self.keeps_ids))))
         if self.ledger != "community":
             return
         self.replace_key(person)
@@ -269,7 +305,7 @@ class Treasurer:
     def pay_month(self, month):
         self.begin_month(month)
         actions = self.edit, self.extend, self.resave, self.retype, self.change_wallet, self.revive, self.recover
-        actions += (self.pay_by_hand,)
+        actions += self.pay_by_hand, self.pay_bonus
         for _ in range(self.draw.randint(1, 3)):
             self.pay(is_killed=True)
             for action in self.draw.sample(actions, self.draw.randint(1, 4)):

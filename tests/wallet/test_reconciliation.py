@@ -1,7 +1,7 @@
 """Runs the cases of `reconciliation_cases.json`, which the wallet page runs too.
 
 A row is "payee amount id". A payment is "payee amount ids origin", with "-" for no known id. A verdict is a state, and
-the position of its payment.
+the positions of its payment and its further suspects.
 """
 
 import json
@@ -24,7 +24,10 @@ def verdicts_for(rows, case):
     ]
     parsed = [Row(Purpose(payee.encode(), int(amount)), row_id) for payee, amount, row_id in map(str.split, rows)]
     verdicts = reconcile(parsed, payments, case["ids"], case.get("begunAt"))
-    return [state + (f" {paid.hash}" if paid else "") for state, paid in verdicts]
+    return [
+        " ".join([state, *dict.fromkeys(one.hash for one in (paid, *suspects) if one)])
+        for state, paid, suspects in verdicts
+    ]
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case["name"])

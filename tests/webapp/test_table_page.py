@@ -271,6 +271,21 @@ def test_row_that_was_skipped_for_another_amount_is_not_paid_unasked(network, pr
     preview(payer, ROWS, "1 row may be paid already", "already paid 1.50", table_id="May")
 
 
+def test_edited_rows_payment_is_listed_beside_an_equal_one(network, payer, tmp_path):
+    network.run("send", "sample-1", "5")
+    (table := tmp_path / "wages.csv").write_text("sample-1;4")
+    network.run("send", "--table", table, "--id=may", "--yes")
+    preview(payer, "sample-1;5", "you have already paid 5.00", "“may” has already paid 4.00", table_id="may")
+
+
+def test_look_at_the_paid_rows_with_ids_does_not_finish_their_table(network, proxy, payer, received):
+    rows = ["name;amount;id", "sample-1;1;001", "sample-1;4;002", "sample-2;2;003", "sample-3;3;004"]
+    interrupt(network, proxy, payer, received, rows="\n".join(rows))
+    payer.sees("Continue the table")
+    preview(payer, "\n".join(rows[:3]), "already paid")
+    preview(payer, "\n".join(rows).replace(";00", ";"), "2 rows may be paid already")
+
+
 def test_next_month_is_not_mixed_into_an_old_table_without_ids(network, proxy, payer, received):
     interrupt(network, proxy, payer, received)
     network.run("send", "sample-2", "2")

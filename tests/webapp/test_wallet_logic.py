@@ -309,8 +309,8 @@ def test_page_decides_the_commands_cases_of_reconciliation_alike(run):
         const rows = cells(given.rows).map(([payee, value, id]) => ({ payee, value: BigInt(value), id }));
         const payments = cells(given.payments).map(([payee, value, ids, origin]) =>
             ({ payee, value: BigInt(value), ids: ids === "-" ? [] : ids.split(","), origin }));
-        return reconcile(rows, payments, given.ids, given.begunAt).map(({ state, payment }) =>
-            payment ? `${state} ${payments.indexOf(payment)}` : state);
+        return reconcile(rows, payments, given.ids, given.begunAt).map(({ state, payment, suspects = [] }) =>
+            [state, ...new Set([payment ?? [], suspects].flat().map(one => payments.indexOf(one)))].join(" "));
     }"""
     assert run(script, *([case] for case in cases)) == [case["verdicts"] for case in cases]
 

@@ -160,14 +160,12 @@ class AccountPast:
         return payments
 
     def _origin(self, transaction_hash: str, reference: str, ids: Sequence[str], wanted: set[str]) -> Origin:
-        dismissed_for = self.log.dismissed.get(reference, set())
+        # That a payment was not meant for one table says nothing of another, which may be its own under changed ids.
+        if not wanted.isdisjoint(self.log.dismissed.get(reference, ())):
+            return "dismissed"
         is_own = transaction_hash in self.log.nonces or reference in self.log.adopted
         is_own = is_own or has_record_of(self.wallet, self.chain, transaction_hash)
-        is_unfinished = bool(ids) and ids[-1] in self.log.unfinished
-        # That a payment was not meant for one table says nothing of its own, which may be continued under other ids.
-        if not dismissed_for.isdisjoint(wanted) or (dismissed_for and not is_unfinished and wanted.isdisjoint(ids)):
-            return "dismissed"
-        if is_unfinished:
+        if ids and ids[-1] in self.log.unfinished:
             return "unfinished" if is_own or ids[-1] not in wanted else "foreign"
         if transaction_hash in self._left_open and self.log.finished.keys().isdisjoint(ids):
             return "unfinished"
@@ -191,7 +189,7 @@ class AccountPast:
         It must be called after the nonce is chosen: a transaction that the search misses then competes for that nonce.
         `again` says that an equal payment was for something else.
         """
-        state, payment = await self.look_up(sent, payment_id)
+        state, payment, _ = await self.look_up(sent, payment_id)
         self.refuse_other_accounts([row := self._row_of(sent, payment_id)])
         if payment is not None:
             where = f"{payment.hash}, which is {self.place_of(payment.hash)}"

@@ -57,10 +57,14 @@ class Paid(NamedTuple):
 
 
 class Verdict(NamedTuple):
-    """A row's state, and the payment that causes it; None only if the row is unpaid."""
+    """A row's state, and the payment that causes it; None only if the row is unpaid.
+
+    A doubtful row's `suspects` are the person's payments of any amount that may have been meant for it, newest first.
+    """
 
     state: State
     payment: Paid | None = None
+    suspects: Sequence[Paid] = ()
 
 
 def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at: int | None = None) -> list[Verdict]:
@@ -75,29 +79,28 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
         verdicts |= {at: Verdict("taken", carrier[row.id]) for at, row in _open(rows, verdicts) if row.id in carrier}
     # A new id says that the rows differ from the settled payments before it. Later ones may have continued the table.
     table_ids = {row.id for row in rows}
-    starts = [at for at, payment in enumerate(payments) if ids == "table" and not table_ids.isdisjoint(payment.ids)]
-    # Another wallet that has paid rows may have skipped others for any equal payment.
-    is_shared = any(payment.origin == "foreign" and not table_ids.isdisjoint(payment.ids) for payment in payments)
-    start = 0 if ids == "none" or is_shared else min([*starts, len(payments) if begun_at is None else begun_at])
+    carriers = [at for at, payment in enumerate(payments) if not table_ids.isdisjoint(payment.ids)]
+    # Another wallet that has paid rows may have skipped others: for any equal payment, or for any later one.
+    shared = [at for at in carriers if payments[at].origin == "foreign"]
+    begun_at = min([*shared, len(payments) if begun_at is None else begun_at])
+    start = 0 if ids == "none" or shared else min([begun_at, *(carriers if ids == "table" else ())])
     unexplained = [payment for payment in reversed(payments) if payment not in explained]
-    equal = _suspects(unexplained, trusted={payment for payment in payments[:start] if payment.origin == "settled"})
+    equal = _equal_suspects(unexplained, trusted={one for one in payments[:start] if one.origin == "settled"})
     for at, row in list(_open(rows, verdicts)):
         if equal[row.purpose]:
             verdicts[at] = Verdict("doubtful", equal[row.purpose].popleft())
     if ids != "single":
         # An amount may have been edited after it was paid. Any of that person's open rows can be the edited one.
         listed = {verdict.payment for verdict in verdicts.values()}
-        related = related_ids(rows, listed)
-        later = set(() if begun_at is None else payments[begun_at:])
-        edited = {
-            payment.purpose.payee: payment
-            for payment in reversed(unexplained)
-            if payment not in listed and payment.origin != "dismissed"
-            if payment.origin == "unfinished" or payment in later or not related.isdisjoint(payment.ids)
-        }
-        for at, row in list(_open(rows, verdicts)):
-            if row.purpose.payee in edited:
-                verdicts[at] = Verdict("doubtful", edited[row.purpose.payee])
+        related, later, edited = related_ids(rows, listed), set(payments[begun_at:]), dict[bytes, list[Paid]]()
+        for payment in unexplained:
+            may_be_of_table = payment.origin == "unfinished" or payment in later or not related.isdisjoint(payment.ids)
+            if may_be_of_table and payment not in listed and payment.origin != "dismissed":
+                edited.setdefault(payment.purpose.payee, []).append(payment)
+        for at, row in enumerate(rows):
+            if suspects := edited.get(row.purpose.payee):
+                verdict = verdicts.get(at, Verdict("doubtful", suspects[0]))
+                verdicts[at] = verdict._replace(suspects=suspects) if verdict.state == "doubtful" else verdict
     return [verdicts.get(at, Verdict("unpaid")) for at in range(len(rows))]
 
 
@@ -123,7 +126,7 @@ def _match_by_id(rows: Sequence[Row], payments: Sequence[Paid]) -> dict[int, Ver
     return verdicts
 
 
-def _suspects(newest_first: Sequence[Paid], trusted: Container[Paid]) -> defaultdict[Purpose, deque[Paid]]:
+def _equal_suspects(newest_first: Sequence[Paid], trusted: Container[Paid]) -> defaultdict[Purpose, deque[Paid]]:
     """Return the payments that may have been meant for an equal row, newest first.
 
     A trusted or dismissed payment also clears the older ones, about which the user has decided before.

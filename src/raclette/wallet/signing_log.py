@@ -13,7 +13,7 @@ The log is the file `waiting/signed/KEY`. Each line is a JSON object with `forma
 | `adopted`, `dismissed` | [payment, id] for other payments that count for that table, and for those that do not |
 | `skipped` | [payment, id, wei] for the rows that the user has skipped for an unconfirmed or unequal payment |
 | `finished`, `at` | the ids of a table that was reported as paid, or was dropped, and the time of its last payment |
-| `listed` | [payment, id, wei] for the rows that a command has shown as doubtful or skipped |
+| `listed` | [payment, id, wei] for the rows that were shown as doubtful or skipped; [payment, "", 0] for suspects |
 | `warned` | after a refusal: `ID` for hidden transactions, `behind ID` for the node's lag, or `displaced HASH ID` |
 | `checked` | the user has confirmed that no hidden transaction below this nonce was made under an id |
 

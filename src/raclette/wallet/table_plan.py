@@ -27,12 +27,13 @@ DONE: tuple[LineState, ...] = ("paid", "paid before", "skipped")
 
 @dataclass
 class Line:
-    """A row of the table, with the account that it pays. `earlier` is the payment that explains its state."""
+    """A row of the table, with the account that it pays. `earlier` and `suspects` are those of its `Verdict`."""
 
     payment: Payment
     to: Recipient
     state: LineState = "not paid"
     earlier: Paid | None = None
+    suspects: Sequence[Paid] = ()
 
 
 class Answers(NamedTuple):
@@ -41,6 +42,11 @@ class Answers(NamedTuple):
     again: bool = False
     skipped: Container[int] = ()
     drops: bool = False  # whether the unfinished tables of the payments that `again` answers will not be continued
+
+
+def _sighting(payment: Paid) -> tuple[str, str, int]:
+    """Return the entry in the log's `listed` that says that a suspect was shown."""
+    return payment.reference, "", 0
 
 
 class TablePlan:
@@ -82,6 +88,11 @@ class TablePlan:
     def in_state(self, *states: LineState) -> list[Line]:
         """Return the lines with one of these states."""
         return [line for line in self.lines if line.state in states]
+
+    def suspects(self, *states: LineState) -> list[Paid]:
+        """Return the suspects of the lines with one of these states, each once."""
+        by_person = {line.suspects[0].purpose.payee: line.suspects for line in self.in_state(*states) if line.suspects}
+        return [one for suspects in by_person.values() for one in suspects]
 
     def is_done(self) -> bool:
         """Return whether blocks have the payments of all lines."""
@@ -209,8 +220,8 @@ class TablePlan:
             (one.payment.line not in self._skipped, one.payment.line not in self.answers.skipped) for one in self.lines
         ]
         for at in sorted(range(len(rows)), key=order.__getitem__):
-            line, row, (state, payment) = self.lines[at], rows[at], verdicts[at]
-            number, line.earlier = line.payment.line, payment
+            line, row, (state, payment, suspects) = self.lines[at], rows[at], verdicts[at]
+            number, line.earlier, line.suspects = line.payment.line, payment, suspects
             if payment is not None and state == "paid" and payment.hash not in past.lost.unconfirmed:
                 line.state = self._progress_of(past.transactions[payment.hash])
             elif number in self._skipped:
@@ -227,7 +238,7 @@ class TablePlan:
                 line.state = "id taken" if state == "taken" else "doubtful"
 
     def _begun_at(self) -> int | None:
-        """Return the number of payments before the table, if this wallet has it as unfinished, perhaps under other ids."""
+        """Return the number of payments before the table, if this wallet has it as unfinished under any ids."""
         ids = related_ids(self.rows, (one for one in self._payments if one.origin == "unfinished"))
         heights = [height for one, height in self._log.unfinished.items() if one in ids]
         if not heights:
@@ -246,42 +257,41 @@ class TablePlan:
         answers, begun_at = self.answers, self._begun_at()
         later = set(() if begun_at is None else self._payments[begun_at:])
         unanswered = self._log.listed - Counter(self._questions("skipped"))
-        replies, is_complete = list[tuple[Line, Paid, bool]](), True
+        replies, is_complete = list[tuple[Line, Paid]](), True
+
+        def is_bygone(payment: Paid) -> bool:
+            return not self.has_ids and payment not in later and self._is_of_past_table(payment)
+
+        # An answer covers a person's suspects too, so the user must have seen them.
+        unseen = [one for one in self.suspects(*IN_DOUBT) if _sighting(one) not in self._log.listed]
+        unasked = {one.purpose.payee for one in unseen if not is_bygone(one)}
         for line, row in zip(self.lines, self.rows, strict=True):
             if (earlier := line.earlier) is None or line.state not in IN_DOUBT:
                 continue
             # An option that precedes its question may be left over from an earlier command.
             was_asked = unanswered[earlier.question(row)] > 0
             unanswered[earlier.question(row)] -= 1
-            is_bygone = not self.has_ids and earlier not in later and self._is_of_past_table(earlier)
             may_repeat = answers.again and line.state == "doubtful" and not self.is_stale
-            if was_asked and (may_repeat or line.payment.line in answers.skipped):
-                replies.append((line, earlier, line.payment.line in answers.skipped))
-            elif may_repeat and is_bygone:
+            if earlier.purpose.payee in unasked:
+                is_complete = False
+            elif was_asked and (may_repeat or line.payment.line in answers.skipped):
+                replies.append((line, earlier))
+            elif may_repeat and is_bygone(earlier):
                 self._repeat(line, earlier)
             else:
                 is_complete = False
         # Otherwise all these lines are listed again, since the next command's options reach them again.
-        for line, earlier, is_skipped in replies if is_complete else ():
-            if is_skipped:
+        for line, earlier in replies if is_complete else ():
+            if line.payment.line in answers.skipped:
                 line.state, self._skipped[line.payment.line] = "skipped", earlier
             else:
                 self._repeat(line, earlier)
-        # Further payments would raise the same doubt about these lines.
-        shown = {line.earlier for line in self.lines}
-        payees = {line.earlier.purpose.payee for line in self.lines if line.earlier and line.state == "not paid"}
-        ids, related = {row.id for row in self.rows}, related_ids(self.rows, shown)
-        self._dismissed.update(
-            one.reference
-            for one in self._payments
-            if one.purpose.payee in payees and one not in shown
-            if one.origin == "unfinished" or one in later or not related.isdisjoint(one.ids)
-        )
+        self._dismissed.update(one.reference for one in self.suspects("not paid"))
         if answers.drops:
             answered = (
                 one for one in self._payments if one.reference in self._dismissed and one.origin == "unfinished"
             )
-            self._dropped = {one.ids[-1] for one in answered if one.ids} - ids
+            self._dropped = {one.ids[-1] for one in answered if one.ids} - {row.id for row in self.rows}
 
     def _repeat(self, line: Line, earlier: Paid) -> None:
         line.state = "not paid"
@@ -298,7 +308,8 @@ class TablePlan:
 
     def note_listed(self) -> None:
         """Remember that the user has seen the doubts, so that the next command's options answer them."""
-        self._log.append(listed=self._questions(*IN_DOUBT, "skipped"))  # equal rows share a question
+        questions = self._questions(*IN_DOUBT, "skipped")  # equal rows share a question
+        self._log.append(listed=[*questions, *map(_sighting, self.suspects(*IN_DOUBT))])
 
     def _questions(self, *states: LineState) -> list[tuple[str, str, int]]:
         pairs = zip(self.lines, self.rows, strict=True)

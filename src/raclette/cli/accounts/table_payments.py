@@ -236,6 +236,11 @@ async def _refuse_doubts(client: RpcClient, plan: TablePlan, currency: Currency 
     """List each row in doubt with its earlier payment, and raise Refused with the possible answers."""
     past, show = plan.past, partial(show_money, currency=currency)
     doubts = [(line, line.earlier) for line in _in_order(plan.in_state(*IN_DOUBT)) if line.earlier is not None]
+    # A person's further suspects concern all of that person's lines, and stand under the first.
+    count, shown = len(doubts), {earlier for _, earlier in doubts}
+    first = {earlier.purpose.payee: line for line, earlier in reversed(doubts) if line.suspects}
+    doubts += [(first[one.purpose.payee], one) for one in plan.suspects(*IN_DOUBT) if one not in shown]
+    doubts.sort(key=lambda doubt: doubt[0].payment.line)
     block_of = {earlier.hash: past.transactions[earlier.hash].block for _, earlier in doubts}
     times = await block_times(client, sorted(set(filter(None, block_of.values()))))
 
@@ -273,7 +278,7 @@ async def _refuse_doubts(client: RpcClient, plan: TablePlan, currency: Currency 
     if plan.is_stale:
         raise Refused(
             "repeated-late",
-            f"this table has no ids, and was begun over {RETRIES_S // 3_600} hours ago; {len(doubts):,} of its other "
+            f"this table has no ids, and was begun over {RETRIES_S // 3_600} hours ago; {count:,} of its other "
             f"rows may be paid too, as listed above. {so_far}. To pay the whole table once more, give it an --id. To "
             "finish it instead, add --skip-doubtful all, and pay separately any listed row whose payment was for "
             "something else",
@@ -283,7 +288,7 @@ async def _refuse_doubts(client: RpcClient, plan: TablePlan, currency: Currency 
         repeat = "replace --skip-doubtful by --again"
     raise Refused(
         "equal-payment",
-        f"{len(doubts):,} of the rows may be paid already, as listed above. {so_far}. {skip}. If they were for "
+        f"{count:,} of the rows may be paid already, as listed above. {so_far}. {skip}. If they were for "
         f"something else, {repeat}, which pays the listed rows too. For a mixture, give --skip-doubtful the lines that "
         "are paid, such as 4,9-12, together with --again",
     )

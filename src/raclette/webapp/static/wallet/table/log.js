@@ -42,11 +42,12 @@ export function countFor(log, hash, id) {
  */
 export function originOf(log, { hash, peer, amount }, ids, wanted) {
   const [id, dismissedFor] = [ids.at(-1) ?? "", log.dismissed[hash] ?? []];
-  // That a payment was not meant for one table says nothing of its own, unless that one is dropped.
-  const mayBeOwn = storage.load(log.kept[id]) || ids.some(one => wanted.includes(one));
-  if (mayBeOwn ? dismissedFor.some(one => wanted.includes(one)) : dismissedFor.length) return "dismissed";
+  // That a payment was not meant for one table says nothing of another, which may be its own under changed ids.
+  if (dismissedFor.some(one => wanted.includes(one))) return "dismissed";
   // Release 0.27 stored the last payment of each amount to each account, if the user had given it an id.
   const isOwn = hash in log.ids || storage.load(`table/${session.key.address}/${peer}/${-amount}`) === hash;
-  if (id in log.unfinished) return isOwn || !wanted.includes(id) ? "unfinished" : "foreign";
+  // A dropped table's payment raises its doubt only once more.
+  if (id in log.unfinished && (storage.load(log.kept[id]) || !dismissedFor.length))
+    return isOwn || !wanted.includes(id) ? "unfinished" : "foreign";
   return isOwn ? "settled" : "foreign";
 }

@@ -12,7 +12,7 @@ import { compareRows, markOf, Rounds, rowId, tableId } from "./ids.js";
 import { keepProgress, keepRows, keyOfTable } from "./kept.js";
 import { changeLog, countFor } from "./log.js";
 import { Past } from "./past.js";
-import { grouped, reconcile, relatedIds } from "./reconcile.js";
+import { reconcile, relatedIds } from "./reconcile.js";
 
 /**
  * @import {Outgoing} from "../../lib/outbox.js"
@@ -24,12 +24,12 @@ import { grouped, reconcile, relatedIds } from "./reconcile.js";
  * @property {bigint} fee
  * @property {{hash: string, time?: number}} [paidBy]
  * @property {Earlier} [earlier] The payment that has paid the row, or may have.
+ * @property {Earlier[]} [suspects] The person's payments of any amount that may have paid a doubtful row.
  * @property {"doubtful" | "taken"} [doubt] Until the user has answered.
  * @typedef {Row & Recipient & Progress} Part
  * @typedef {object} Plan
  * @property {Table} table
  * @property {Part[]} parts
- * @property {Earlier[]} payments
  * @property {string} key That of the table while it is unfinished.
  * @property {Record<string, string>} keptUnder By id, the keys of other tables.
  * @property {number | null} round Null if the user has given the ids.
@@ -97,12 +97,12 @@ export async function planTable(table, repeatedRound) {
   parts.sort((a, b) => a.line - b.line);
   const { height, nonce, isWhole } = past;
   const ids = parts.map(part => part.markedAs);
-  const [key, payments] = [keyOfTable(ids), past.payments(ids)];
+  const key = keyOfTable(ids);
   const keptUnder = past.log.kept;
   const { genesisHash } = session.chain;
   const now = Date.now() / 1_000;
   const isStale = round !== null && parts.some(part => Math.abs(now - (part.paidBy?.time ?? now)) > RETRIES_S);
-  return { table, parts, payments, key, keptUnder, round, isStale, height, nonce, genesisHash, isWhole };
+  return { table, parts, key, keptUnder, round, isStale, height, nonce, genesisHash, isWhole };
 }
 
 /**
@@ -137,9 +137,14 @@ function judge(past, parts, ids) {
   );
   const begun = Math.min(...[...related].map(id => past.log.unfinished[id] ?? Infinity));
   const begunAt = payments.filter(({ item }) => (item.block ?? 0) <= begun).length;
-  for (const [at, { state, payment }] of reconcile(rows, payments, ids, begunAt).entries()) {
+  for (const [at, { state, payment, suspects }] of reconcile(rows, payments, ids, begunAt).entries()) {
     const doubt = state === "doubtful" || state === "taken" ? state : undefined;
-    Object.assign(parts[at], { earlier: payment, paidBy: state === "paid" ? payment?.item : undefined, doubt });
+    Object.assign(parts[at], {
+      earlier: payment,
+      suspects,
+      paidBy: state === "paid" ? payment?.item : undefined,
+      doubt,
+    });
   }
 }
 
@@ -161,7 +166,8 @@ function judgeRound(past, parts, repeatedRound) {
   if (round !== repeatedRound || parts.some(part => !part.earlier)) return round;
   const seen = new Set(parts.map(part => part.paidBy));
   judgeUnder(past, parts, "none", rounds.name(round + 1), rounds.oldName(round + 1));
-  for (const part of parts) if (part.doubt && seen.has(part.earlier?.item)) answer(part, { isPaid: false });
+  for (const part of parts)
+    if (part.doubt && !part.suspects && seen.has(part.earlier?.item)) answer(part, { isPaid: false });
   return round + 1;
 }
 
@@ -177,14 +183,9 @@ export function answer(part, { isPaid }) {
  * Log the table as unfinished, with the payments that count for it and the user's answers.
  * @param {Plan} plan
  */
-function logBegun({ parts, payments, key, height }) {
+function logBegun({ parts, key, height }) {
   const counted = new Set(parts.flatMap(part => part.paidBy?.hash ?? []));
   const repeated = missingParts(parts).filter(part => part.earlier);
-  const earlierTo = grouped(payments, one => one.payee);
-  const related = relatedIds(
-    parts.map(part => part.markedAs),
-    parts.map(part => part.earlier),
-  );
   return changeLog(log => {
     for (const { markedAs, paidBy, earlier } of parts) {
       log.unfinished[markedAs] ??= height;
@@ -193,17 +194,8 @@ function logBegun({ parts, payments, key, height }) {
       log.ids[paidBy.hash] ??= earlier.ids;
       countFor(log, paidBy.hash, markedAs);
     }
-    for (const { address, markedAs, earlier } of repeated) {
-      // Further payments would raise the same doubt about the row.
-      const further = earlierTo
-        .get(address)
-        ?.filter(
-          one =>
-            one.origin === "unfinished" ||
-            one.ids.some(id => related.has(id)) ||
-            (one.item.block ?? 0) > log.unfinished[markedAs],
-        );
-      for (const { item } of [earlier ?? [], further ?? []].flat())
+    for (const { markedAs, earlier, suspects } of repeated) {
+      for (const { item } of [earlier ?? [], suspects ?? []].flat())
         if (!counted.has(item.hash))
           log.dismissed[item.hash] = [...new Set([...(log.dismissed[item.hash] ?? []), markedAs])];
     }

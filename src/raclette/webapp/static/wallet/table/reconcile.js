@@ -8,7 +8,7 @@
  */
 /**
  * @template {Paid} P
- * @typedef {{state: "paid" | "taken" | "doubtful" | "unpaid", payment?: P}} Verdict
+ * @typedef {{state: "paid" | "taken" | "doubtful" | "unpaid", payment?: P, suspects?: P[]}} Verdict
  */
 
 /**
@@ -56,22 +56,24 @@ export function reconcile(rows, payments, ids, begunAt = payments.length) {
   /** @param {P} payment */
   const carriesId = payment => payment.ids.some(id => tableIds.has(id));
   const first = ids === "table" ? payments.findIndex(carriesId) : -1;
-  const isShared = payments.some(payment => payment.origin === "foreign" && carriesId(payment));
-  const start = ids === "none" || isShared ? 0 : Math.min(begunAt, first < 0 ? begunAt : first);
+  const shared = payments.findIndex(payment => payment.origin === "foreign" && carriesId(payment));
+  const start = ids === "none" || shared >= 0 ? 0 : Math.min(begunAt, first < 0 ? begunAt : first);
   const unexplained = payments.filter(payment => !explained.has(payment));
   const trusted = new Set(payments.slice(0, start).filter(payment => payment.origin === "settled"));
-  const equal = suspects(unexplained.toReversed(), trusted);
+  const equal = equalSuspects(unexplained.toReversed(), trusted);
   judgeOpenRows("doubtful", row => equal.get(purposeOf(row))?.shift());
   if (ids !== "single") {
-    const [listed, later] = [used(), new Set(payments.slice(begunAt))];
+    const [listed, later] = [used(), new Set(payments.slice(shared < 0 ? begunAt : Math.min(shared, begunAt)))];
     const related = relatedIds(tableIds, listed);
     const edited = unexplained
       .filter(payment => !listed.has(payment) && payment.origin !== "dismissed")
       .filter(
         payment => payment.origin === "unfinished" || later.has(payment) || payment.ids.some(id => related.has(id)),
       );
-    const byPayee = new Map(edited.map(payment => [payment.payee, payment]));
-    judgeOpenRows("doubtful", row => byPayee.get(row.payee));
+    const byPayee = grouped(edited.toReversed(), payment => payment.payee);
+    judgeOpenRows("doubtful", row => byPayee.get(row.payee)?.[0]);
+    for (const [at, verdict] of verdicts.entries())
+      if (verdict.state === "doubtful") verdict.suspects = byPayee.get(rows[at].payee);
   }
   return verdicts;
 }
@@ -96,7 +98,7 @@ function matchById(rows, payments) {
 }
 
 /** @type {<P extends Paid>(newestFirst: P[], trusted: Set<P>) => Map<string, P[]>} */
-function suspects(newestFirst, trusted) {
+function equalSuspects(newestFirst, trusted) {
   const cleared = new Set();
   const found = newestFirst.filter(payment => {
     if (payment.origin !== "dismissed" && !trusted.has(payment))

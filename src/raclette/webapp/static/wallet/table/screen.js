@@ -127,7 +127,8 @@ async function showNext(screen, plan) {
   if (plan.parts.some(part => part.doubt)) return showDoubts(screen, plan);
   if (!(await checkMissing(plan))) return showProblems(screen, plan.parts);
   // A look at only the paid rows of an unfinished table does not finish it.
-  const isPart = (storage.load(plan.key)?.all ?? 0) > plan.parts.length;
+  const keys = new Set([plan.key, ...plan.parts.flatMap(part => plan.keptUnder[part.markedAs] ?? [])]);
+  const isPart = [...keys].some(key => (storage.load(key)?.all ?? 0) > plan.parts.length);
   if (!missingParts(plan.parts).length && !isPart) await end(screen, plan);
   showPlan(screen, plan);
 }
@@ -156,6 +157,7 @@ async function end(screen, plan) {
  */
 function showDoubts(screen, plan) {
   const doubtful = plan.parts.filter(part => part.doubt);
+  const shown = new Set(doubtful.map(part => part.earlier));
   const ticks = doubtful.map(() => /** @type {HTMLInputElement} */ (h("input", { type: "checkbox", checked: true })));
   /** @param {boolean} isPaid */
   function reply(isPaid) {
@@ -181,7 +183,13 @@ function showDoubts(screen, plan) {
   screen.opened.show(
     t("Preview"),
     banner("bad", text),
-    doubtful.map((part, at) => h("label.choice", ticks[at], doubtText(part))),
+    doubtful.map((part, at) => {
+      // A person's further suspects stand under the first of that person's rows.
+      const further = (part.suspects ?? []).filter(one => !shown.has(one));
+      for (const one of further) shown.add(one);
+      const texts = [part.earlier, ...further].map(earlier => h("div", doubtText({ ...part, earlier })));
+      return h("label.choice", ticks[at], h("div", texts));
+    }),
     form(t("They are paid: skip them"), () => reply(true)),
     minorForm(t("That was for something else: pay them"), () => reply(false)),
     editButton(screen),
