@@ -137,6 +137,22 @@ def test_descendant_proves_blocks_without_a_certificate(monkeypatch):
     assert (net.finding(VALIDATOR, SHOP), net.requests(VALIDATOR)) == (Finding(2, Signers.IN_CHARGE), 3)
 
 
+@pytest.mark.parametrize(
+    ("theirs", "count"), [(3, fork_watch.HEADERS_PER_REQUEST_MAX), (4, fork_watch.HEADERS_WHILE_BEHIND)]
+)
+def test_node_that_may_be_catching_up_asks_for_few_uncertified_headers(theirs, count):
+    net = History("pbft", "pay wait pay pay pay").meet(History("pbft", "pay " * (1 + theirs)))
+    shop = net.node(SHOP)
+    shop.store.write(batch_of((Table.CERTIFICATES, shop.chain.canonical(2).hash, b"")))
+    net.run(15_000)
+    frames = (sent.frame for sender, sent in net.sent if sender == VALIDATOR and sent.kind == "get-headers")
+    assert (
+        max(one.count for one in (wire.parse(frame).get_headers for frame in frames) if one.request in FORK_REQUESTS)
+        == count
+    )
+    assert net.finding(VALIDATOR, SHOP) == Finding(2, Signers.IN_CHARGE)
+
+
 @pytest.mark.parametrize("lie", ["bare", "forged", "unlinked"])
 def test_claim_without_a_valid_certificate_changes_nothing(lie, monkeypatch):
     monkeypatch.setattr(fork_watch, "REQUESTS_MAX", 2)

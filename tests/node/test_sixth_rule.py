@@ -466,25 +466,34 @@ def test_heavy_validator_leaves_turns_to_a_light_one():
     assert turns.count(HONEST) == pytest.approx(250, rel=0.15)
 
 
-def test_claims_are_fetched_in_turn_and_the_heaviest_first():
-    """Neither a fetch of a named block nor a new link changes a validator's turn."""
-    seats = {b"us": 5, HONEST: 12, b"medium": 2, LIAR: 1}
-    world = validator_among(seats)
+def claims_fetched(world, turns):
+    """Return whom a stalled node asks for their claims, while a liar reconnects and names blocks."""
     starter, asked = world.sync._starter, []
-    for name in HONEST, b"medium", LIAR:
-        world.serve(name, TRUE_FROM_GENESIS, silent)
+    world.sync._patience.expect_nothing()
+    starter.take_over(world.now, {})
     world.sync._patience.expect(world.now, 60)
-    for turn in range(1, 7):
-        now = world.now + turn * 60 * SECOND
+    for _ in range(turns):
         world.vanish(LIAR)
         world.serve(LIAR, TRUE_FROM_GENESIS, silent)
-        starter._fetches.start(now - SECOND, HONEST, INVENTED[0].hash, LIAR)
+        world.now += 60 * SECOND
+        starter._fetches.start(world.now, HONEST, INVENTED[0].hash, LIAR)
         for name, state in world.sync._peers.items():
             starter._fetches.end(name)
             state.requests = state.backoff_end = 0
-        starter.take_over(now, starter.claims())
+        starter.take_over(world.now, starter.claims())
         asked += starter._fetches.running
-    assert asked == [HONEST, b"medium", LIAR] * 2
+    return asked
+
+
+def test_claims_take_turns_in_an_order_that_is_drawn_by_seats():
+    seats = {HONEST: 12, b"medium": 2, LIAR: 2}
+    world = validator_among({b"us": 5, **seats})
+    for name in seats:
+        world.serve(name, TRUE_FROM_GENESIS, silent)
+    assert all(sorted(claims_fetched(world, 3)) == sorted(seats) for _ in range(10))
+    # Each stall begins anew, whoever was asked in the last one.
+    first = [claims_fetched(world, 1)[0] for _ in range(400)]
+    assert first.count(HONEST) == pytest.approx(300, rel=0.1)
 
 
 @pytest.mark.parametrize(("protocol", "is_impatient"), [("hybrid", True), ("senate", False), ("nakamoto", False)])

@@ -15,6 +15,7 @@ from raclette.node.node import NodeConfig
 from raclette.node.sync import GetHeaders, serve_headers
 from raclette.node.trusted_block import PastProof, TrustedBlock
 from raclette.primitives.errors import ConfigError, PeerFault, StoreRefused
+from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 
 REMOVED, HEIR, NEW = 0, 1, 2
@@ -158,7 +159,8 @@ def prove_past(ms_per_header, validators, limit_s=600):
     out.set_timer = lambda owner, name, delay: events.update({name: (out.now + delay, partial(proof.fired, name))})
     links = Statuses.fromkeys(ms_per_header, SimpleNamespace(height=true.head.number, first=0))
     trusted = TrustedBlock(true.head.number, true.head.hash)
-    proof = PastProof(trusted, TinyChain(), out, links, lambda: validators, lambda: None)
+    seats = validators if isinstance(validators, dict) else dict.fromkeys(validators, 1)
+    proof = PastProof(trusted, TinyChain(), out, links, Random(1), lambda: seats, lambda: None)
     proof.look()
     while not proof.is_proven and out.now < limit_s * SECOND:
         out.now, action = events.pop(min(events, key=lambda name: events[name][0]))
@@ -182,6 +184,26 @@ def test_attempts_that_end_just_in_time_do_not_postpone_the_added_validators():
     """If the peers only took turns, the honest one would wait for over 40 s."""
     liars = {b"empty %d" % number: 9_900 for number in range(8)}
     seconds, _ = prove_past({**liars, b"honest": 0.25}, {b"empty 6", b"empty 7", b"honest"})
+    assert seconds < 30
+
+
+def test_many_light_liars_do_not_take_all_added_attempts():
+    liars = {b"empty %d" % number: 9_900 for number in range(12)}
+    seconds, _ = prove_past({**liars, b"honest": 0.25}, {**dict.fromkeys(liars, 1), b"honest": 40})
+    assert seconds < 30
+
+
+@pytest.mark.parametrize("are_validators", [False, True])
+def test_proof_on_a_slow_line_throws_no_headers_away(are_validators):
+    """One answer with all that a request may ask for would take 20 s."""
+    peers = {b"honest %d" % number: 40 for number in range(6)}
+    seconds, headers = prove_past(peers, list(peers) * are_validators, limit_s=900)
+    assert seconds == 800
+    assert headers - 20_000 < 20_000 / trusted_block.REST_FACTOR + len(peers) * trusted_block.PROBE_HEADERS
+
+
+def test_proof_does_not_wait_for_a_dripping_peer_if_no_validator_is_known():
+    seconds, _ = prove_past({b"liar": 200, b"honest": 0.25}, ())
     assert seconds < 30
 
 

@@ -38,6 +38,9 @@ FORK_REQUESTS = range(FIRST_REQUEST // 2, FIRST_REQUEST)
 # FORK-6: the most comparisons that one call of `look` starts, the most requests in one comparison, and the least time
 # between two comparisons with the same peer.
 COMPARISONS_MAX, REQUESTS_MAX, PAUSE = 4, 16, 30 * SECOND
+# The headers in a request of phase 2 while a peer claims more final blocks. The node may then be catching up, and full
+# answers of a few liars would fill its line. If the peer is ahead on a fork, its own comparison has the full reach.
+HEADERS_WHILE_BEHIND = 32
 # Hashes in a request. Each answer divides the range of the search by this.
 SAMPLES = 32
 # FORK-7: the finding of a disconnected non-validator is kept for this long, and for at most this many such peers.
@@ -203,7 +206,10 @@ class ForkWatch:
             if certificate:
                 self._record_fork(peer, own, judge_signers(self._port.engine, header, certificate, own))
                 return
-        self._request_headers(peer, comparison, (comparison.tip,), HEADERS_PER_REQUEST_MAX)
+        statuses = filter(None, map(self._links.status, self._links))
+        is_behind = any(status.finalized > self._chain.finalized.number for status in statuses)
+        count = HEADERS_WHILE_BEHIND if is_behind else HEADERS_PER_REQUEST_MAX
+        self._request_headers(peer, comparison, (comparison.tip,), count)
 
     def _request_headers(self, peer: bytes, comparison: _Comparison, locator: tuple[bytes, ...], count: int) -> None:
         """Send the comparison's next request, which keeps it running. At the limit it ends without a new finding."""

@@ -8,7 +8,8 @@ The requests are ordinary ones, so peers of any version can answer.
 An *attempt* asks one peer for all these headers, oldest first, and keeps its hashes to itself. The *main attempt* goes
 from peer to peer until one succeeds. A liar can draw its own out, since each invented header earns it more time. So
 validators are added beside it (RELAY-22 in spec/relay.md), and stay only while they are much faster: on a full line,
-two attempts would merely halve each other's speed.
+two attempts would merely halve each other's speed. For the same reason, an attempt that is *overdue* but still answers
+ends only once another is much faster.
 
 The operator names the trusted block in the node's configuration. That needs a protocol with *terms*, one in which the
 validators change their own set by signed *approvals*. Peers are node ids, and times are in nanoseconds. `mark` labels a
@@ -16,7 +17,7 @@ rare branch that randomised tests must reach.
 """
 
 import re
-from collections.abc import Callable, Container
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -26,10 +27,12 @@ from raclette.node import wire
 from raclette.node.host import Lane
 from raclette.node.outbound import Outbound
 from raclette.node.peers.links import Links
+from raclette.node.sync.draws import draw_peer
 from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, GetHeaders, Headers
 from raclette.primitives.errors import GIVE_UP_DATABASE, ConfigError, StoreRefused
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.marks import mark
+from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
 from raclette.protocols.terms import Approvals, has_terms
@@ -39,15 +42,17 @@ OWNER = "trust"
 # Request ids from here on are reserved for the proof, which routes their answers to `PastProof.answered`. The frame
 # decoder (`gate.py`) drops the certificates in these answers, since the hashes alone prove the headers.
 FIRST_REQUEST = 1 << 62
-# An attempt may take TIMEOUT, plus TIMEOUT_PER_HEADER for each hash so far, so a peer cannot stall it by trickling
-# headers. In case the network is slow, each timeout doubles both for that peer, at most DOUBLINGS_MAX times.
+# An attempt is overdue after TIMEOUT, plus TIMEOUT_PER_HEADER for each hash so far, and silent after TIMEOUT without an
+# answer. In case the network is slow, each timeout doubles both for that peer, at most DOUBLINGS_MAX times.
 TIMEOUT, TIMEOUT_PER_HEADER, DOUBLINGS_MAX = 10 * SECOND, 5 * MILLISECOND, 4
 # The pause before the next attempt, after a peer's headers did not lead to the trusted block.
 PAUSE = SECOND
-# One more validator is asked after each TIMEOUT, at first for this many headers.
+# A request asks for as many headers as the peer has sent in ANSWER_TIME, so that a slow line does not seem silent.
+ANSWER_TIME, HEADERS_MIN = 3 * SECOND, 32
+# One more validator is asked after each TIMEOUT, at first for at most this many headers.
 PROBE_HEADERS = 128
-# An added attempt that is not twice as fast as the main one ends. Its validator then rests for so many times what the
-# attempt took, times the number of linked validators, so that all such attempts take little of a slow line.
+# An added attempt that is not twice as fast as the main one ends. Its peer then rests for so many times what the
+# attempt took, times the number of linked validators or other peers, so that such attempts take little of a slow line.
 REST_FACTOR = 16
 
 
@@ -109,15 +114,16 @@ class _Attempt:
     began: int
     hashes: bytearray
     request: int = 0  # the id of its last request; answers to earlier ones are ignored
+    asked_at: int = 0
+    count: int = 0  # the headers in its last request
 
     @property
     def length(self) -> int:
         return len(self.hashes) // HASH_BYTES
 
-    def outruns(self, other: _Attempt, now: int) -> bool:
-        """Return whether this attempt is ahead of the other, or twice as fast."""
-        is_faster = self.length * (now - other.began) >= 2 * other.length * (now - self.began)
-        return is_faster or self.length > other.length
+    def outpaces(self, other: _Attempt, now: int) -> bool:
+        """Return whether this attempt has brought headers, and is twice as fast as the other."""
+        return self.length > 1 and self.length * (now - other.began) >= 2 * other.length * (now - self.began)
 
 
 @dataclass(slots=True)
@@ -132,8 +138,8 @@ class _PeerRecord:
 class PastProof:
     """Proof of the blocks up to `trusted`. `on_proven` is called once.
 
-    `out` sends messages and sets timers, and `links` holds the connected peers. `validators()` returns the last set
-    that this node knows, which may have been replaced since.
+    `out` sends messages and sets timers, and `links` holds the connected peers. `seats()` returns the last
+    validators that this node knows, which may have been replaced since.
     """
 
     def __init__(
@@ -142,11 +148,12 @@ class PastProof:
         chain: Chain,
         out: Outbound,
         links: Links,
-        validators: Callable[[], Container[bytes]],
+        random: Random,
+        seats: Callable[[], Mapping[bytes, int]],
         on_proven: Callable[[], None],
     ) -> None:
         self.trusted, self._out, self._links = trusted, out, links
-        self._validators, self._on_proven = validators, on_proven
+        self._random, self._seats, self._on_proven = random, seats, on_proven
         self.is_proven = False
         self._base = chain.finalized  # the header from which every attempt starts
         self._proven_hashes = bytearray()  # those of the successful attempt
@@ -178,27 +185,34 @@ class PastProof:
         for attempt in list(self._attempts.values()):
             if attempt.peer not in self._links:
                 self._end(attempt)
-            elif self._deadline(attempt) <= now:
+            elif self._deadline(attempt) <= now or self._is_overtaken(attempt, now):
                 mark("past-proof-timed-out")
                 record = self._records[attempt.peer]
                 record.doublings = min(record.doublings + 1, DOUBLINGS_MAX)
                 self._end(attempt)
         candidates = self._candidates(now)
-        validators = [peer for peer in candidates if peer in self._validators()]
         if self._main is None and candidates and self._main_from <= now:
+            validators = [peer for peer in candidates if peer in self._seats()]
             peer = validators[0] if validators and self._is_validator_next else candidates[0]
             self._is_validator_next = peer not in validators
-            self._main = self._start(peer, HEADERS_PER_REQUEST_MAX)
+            self._main = self._start(peer, HEADERS_MIN)
             # Later main attempts do not postpone the added ones, since liars can end each just before that time.
             self._added_from = self._added_from or now + TIMEOUT
         if self._main is not None and self._added_from <= now:
             self._added_from = now + TIMEOUT
-            free = (peer for peer in validators if peer not in self._attempts)
-            if rested := [peer for peer in free if self._records[peer].rests_until <= now]:
-                self._start(rested[0], PROBE_HEADERS)
+            self._add_attempts(self._main, now)
         due = [*map(self._deadline, self._attempts.values()), self._added_from if self._main else self._main_from]
         if later := [at for at in due if at > now]:
             self._out.set_timer(OWNER, "next", min(later) - now)
+
+    def _add_attempts(self, main: _Attempt, now: int) -> None:
+        """Ask a validator beside the main attempt; if that is overdue, also another peer, which may be a new one."""
+        seats, count = self._seats(), min(main.count, PROBE_HEADERS)
+        rested = [peer for peer in self._candidates(now) if self._records[peer].rests_until <= now]
+        if validators := [peer for peer in rested if peer in seats]:
+            self._start(draw_peer(self._random, validators, seats, by_seats=True), count)
+        if self._overdue_from(main) <= now and (others := [peer for peer in rested if peer not in seats]):
+            self._start(others[0], count)
 
     def _candidates(self, now: int) -> list[bytes]:
         """Return the peers without an attempt that claim the needed blocks, those first that have waited longest."""
@@ -212,6 +226,14 @@ class PastProof:
         return sorted(peers, key=lambda peer: self._records.setdefault(peer, _PeerRecord(now)).waits_since)
 
     def _deadline(self, attempt: _Attempt) -> int:
+        """Return the time at which the attempt is both overdue and silent."""
+        return max(self._overdue_from(attempt), attempt.asked_at + (TIMEOUT << self._records[attempt.peer].doublings))
+
+    def _is_overtaken(self, attempt: _Attempt, now: int) -> bool:
+        others = (one for one in self._attempts.values() if one is not attempt)
+        return self._overdue_from(attempt) <= now and any(one.outpaces(attempt, now) for one in others)
+
+    def _overdue_from(self, attempt: _Attempt) -> int:
         timeout = TIMEOUT + TIMEOUT_PER_HEADER * attempt.length
         return attempt.began + (timeout << self._records[attempt.peer].doublings)
 
@@ -229,9 +251,12 @@ class PastProof:
 
     def _request_headers(self, attempt: _Attempt, count: int) -> None:
         self._request = attempt.request = self._request + 1
+        attempt.asked_at, attempt.count = self._out.now, min(max(count, HEADERS_MIN), HEADERS_PER_REQUEST_MAX)
         self.owing.add(attempt.peer)
         # The second argument lists hashes that we have. The peer sends the headers after it, towards `target`.
-        request = GetHeaders(attempt.request, (bytes(attempt.hashes[-HASH_BYTES:]),), count, target=self.trusted.hash)
+        request = GetHeaders(
+            attempt.request, (bytes(attempt.hashes[-HASH_BYTES:]),), attempt.count, target=self.trusted.hash
+        )
         self._out.transmit((attempt.peer,), Lane.BLOCKS, wire.encode_get_headers(request), "get-headers")
 
     def answered(self, peer: bytes, answer: Headers) -> None:
@@ -240,7 +265,7 @@ class PastProof:
         A peer on another chain is not penalised: it may have been deceived itself, or the operator's block may be
         wrong.
         """
-        attempt, now = self._attempts.get(peer), self._out.now
+        attempt, main, now = self._attempts.get(peer), self._main, self._out.now
         if attempt is None or answer.request != attempt.request:
             return
         self.owing.discard(peer)
@@ -257,11 +282,14 @@ class PastProof:
             mark("past-unproven")
             self._main_from = now + PAUSE
             self._end(attempt)
-        elif self._main is None or self._main is attempt or attempt.outruns(self._main, now):
-            self._request_headers(attempt, HEADERS_PER_REQUEST_MAX)
+        elif main is None or main is attempt or attempt.length > main.length or attempt.outpaces(main, now):
+            self._request_headers(
+                attempt, (attempt.length - length_before) * ANSWER_TIME // max(now - attempt.asked_at, 1)
+            )
         else:
-            validators = sum(one in self._validators() for one in self._records)
-            self._records[peer].rests_until = now + REST_FACTOR * validators * (now - attempt.began)
+            seats = self._seats()
+            alike = sum((one in seats) == (peer in seats) for one in self._records)
+            self._records[peer].rests_until = now + REST_FACTOR * alike * (now - attempt.began)
             self._end(attempt)
         self.look()
 

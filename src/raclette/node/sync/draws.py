@@ -10,9 +10,12 @@ from itertools import accumulate
 from raclette.primitives.randomness import Random
 
 
-def draw_peer(random: Random, peers: Sequence[bytes], seats: Mapping[bytes, int]) -> bytes:
-    """Draw one of the peers. A peer without a seat has the chance of the average validator among them."""
+def draw_peer(random: Random, peers: Sequence[bytes], seats: Mapping[bytes, int], *, by_seats: bool = False) -> bytes:
+    """Draw one of the peers. A peer without a seat has the chance of the average validator among them.
+
+    `by_seats` leaves out the equal half, for a caller that gives each peer a turn by other means.
+    """
     held = [seats[peer] for peer in peers if seats.get(peer)]
     average = sum(held) // len(held) if held else 1
-    ends = list(accumulate((seats.get(peer) or average) + average for peer in peers))
+    ends = list(accumulate((seats.get(peer) or average) + (0 if by_seats else average) for peer in peers))
     return peers[bisect(ends, random.below(ends[-1]))]

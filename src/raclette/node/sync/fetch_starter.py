@@ -42,8 +42,8 @@ class FetchStarter:
         self._took_over_at: int | None = None
         # Claims and named blocks take over alternately, since a liar can supply either without end.
         self._is_claim_next = True
-        # When each peer was last asked for its claim. A validator's entry outlasts its link, or a new one would be first.
-        self._claim_fetched_at: dict[bytes, int] = {}
+        # The peers that have had their claim's turn in this stall. A new link brings no new turn.
+        self._claims_fetched: set[bytes] = set()
         # Before this time, no fetch starts for a non-validator's list. An honest peer refuses an invented block at
         # once, so free ids could otherwise cause a request in each round trip.
         self._non_validators_from = 0
@@ -87,6 +87,7 @@ class FetchStarter:
         busy with the main download, this node's own link is the limit.
         """
         if self._patience.waited(now) < self._limits.deadline:
+            self._claims_fetched.clear()
             return
         if self._took_over_at is not None and now - self._took_over_at < self._patience.pace():
             return
@@ -97,22 +98,20 @@ class FetchStarter:
         if is_named_next and self._start_in_turn(now, idle, even_if_queued=True, even_if_far=is_stalled):
             self._took_over_at, self._is_claim_next = now, True
         elif claimants:
-            peer = self._take_claimant(now, claimants)
+            peer = self._take_claimant(claimants)
             mark("claim-fetched")
             # With many blocks missing, a validator is idle only if another peer holds up the queue or its headers.
             leads = self._is_far_ahead(peer) and self._patience.votes() and not self._patience.is_line_slow()
             self._fetches.start(now, peer, claims[peer].head_hash, owner=None, leads=leads)
             self._took_over_at, self._is_claim_next = now, False
 
-    def _take_claimant(self, now: int, claimants: list[bytes]) -> bytes:
-        """Return the claimant that has waited longest. In a tie, the most seats win, since light liars can be many."""
-        seats = self._patience.seats()
-        fetched_at = {peer: at for peer, at in self._claim_fetched_at.items() if peer in seats or peer in self._peers}
-        rank = {peer: (fetched_at.get(peer, 0), -seats.get(peer, 0)) for peer in claimants}
-        first = min(rank.values())
-        chosen = self._random.choice([peer for peer in claimants if rank[peer] == first])
-        self._claim_fetched_at = fetched_at | {chosen: now}
-        return chosen
+    def _take_claimant(self, claimants: list[bytes]) -> bytes:
+        """Draw a claimant that has not had its turn. Once all have, new turns begin."""
+        if self._claims_fetched.issuperset(claimants):
+            self._claims_fetched.clear()
+        untried = [peer for peer in claimants if peer not in self._claims_fetched]
+        self._claims_fetched.add(peer := draw_peer(self._random, untried, self._patience.seats(), by_seats=True))
+        return peer
 
     def _start_in_turn(self, now: int, free: list[bytes], *, even_if_queued: bool, even_if_far: bool) -> bool:
         """Start a fetch for the first list that has a block and a `free` peer to ask; return whether one has."""
