@@ -138,7 +138,7 @@ def test_descendant_proves_blocks_without_a_certificate(monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("theirs", "count"), [(3, fork_watch.HEADERS_PER_REQUEST_MAX), (4, fork_watch.HEADERS_WHILE_BEHIND)]
+    ("theirs", "count"), [(3, fork_watch.HEADERS_PER_REQUEST_MAX), (4, fork_watch.HEADERS_WHILE_BEHIND - 1)]
 )
 def test_node_that_may_be_catching_up_asks_for_few_uncertified_headers(theirs, count):
     net = History("pbft", "pay wait pay pay pay").meet(History("pbft", "pay " * (1 + theirs)))

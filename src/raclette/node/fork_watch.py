@@ -38,9 +38,9 @@ FORK_REQUESTS = range(FIRST_REQUEST // 2, FIRST_REQUEST)
 # FORK-6: the most comparisons that one call of `look` starts, the most requests in one comparison, and the least time
 # between two comparisons with the same peer.
 COMPARISONS_MAX, REQUESTS_MAX, PAUSE = 4, 16, 30 * SECOND
-# The headers in a request of phase 2 while a peer claims more final blocks. The node may then be catching up, and full
-# answers of a few liars would fill its line. If the peer is ahead on a fork, its own comparison has the full reach.
-HEADERS_WHILE_BEHIND = 32
+# The headers that phase 2 follows while a peer claims more final blocks. The node may then be catching up, and the long
+# branches of a few liars would fill its line. A peer that is ahead on a fork has the full reach in its own comparison.
+HEADERS_WHILE_BEHIND = 64
 # Hashes in a request. Each answer divides the range of the search by this.
 SAMPLES = 32
 # FORK-7: the finding of a disconnected non-validator is kept for this long, and for at most this many such peers.
@@ -71,6 +71,7 @@ class _Comparison:
     samples: tuple[int, ...] = ()
     own: Header | None = None  # our first block that differs from the peer's
     tip: bytes = b""  # in phase 2, the hash that the peer's next header must name as its parent
+    followed: int = 0  # the headers of phase 2 so far
 
 
 @dataclass
@@ -208,8 +209,9 @@ class ForkWatch:
                 return
         statuses = filter(None, map(self._links.status, self._links))
         is_behind = any(status.finalized > self._chain.finalized.number for status in statuses)
-        count = HEADERS_WHILE_BEHIND if is_behind else HEADERS_PER_REQUEST_MAX
-        self._request_headers(peer, comparison, (comparison.tip,), count)
+        comparison.followed += len(answer.items)
+        if (count := HEADERS_WHILE_BEHIND - comparison.followed if is_behind else HEADERS_PER_REQUEST_MAX) > 0:
+            self._request_headers(peer, comparison, (comparison.tip,), count)
 
     def _request_headers(self, peer: bytes, comparison: _Comparison, locator: tuple[bytes, ...], count: int) -> None:
         """Send the comparison's next request, which keeps it running. At the limit it ends without a new finding."""
