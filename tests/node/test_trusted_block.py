@@ -139,6 +139,7 @@ def prove_past(ms_per_header, validators, limit_s=600):
     """Return the seconds of a proof of 20,000 blocks, and the headers sent.
 
     Only peers called "honest…" have those blocks. Those called "empty…" answer with nothing, in the time of one header.
+    A "sprinter" sends its last thousand headers singly, just in time.
     """
     true, false = long_past(b"true"), long_past(b"false")
     out, events, sent = SimpleNamespace(now=0), {}, []
@@ -149,9 +150,12 @@ def prove_past(ms_per_header, validators, limit_s=600):
         answer = serve_headers(true if peer.startswith(b"honest") else false, request)
         if peer.startswith(b"empty"):
             answer = answer._replace(items=())
+        pace = ms_per_header[peer]
+        if peer.startswith(b"sprinter") and answer.items[0][0].number > 19_000:
+            answer, pace = answer._replace(items=answer.items[:1]), 9_000
         sent.append(len(answer.items))
         events[peer] = (
-            out.now + max(len(answer.items), 1) * ms_per_header[peer] * MILLISECOND,
+            out.now + max(len(answer.items), 1) * pace * MILLISECOND,
             partial(proof.answered, peer, answer),
         )
 
@@ -205,6 +209,22 @@ def test_proof_on_a_slow_line_throws_no_headers_away(are_validators):
 def test_proof_does_not_wait_for_a_dripping_peer_if_no_validator_is_known():
     seconds, _ = prove_past({b"liar": 200, b"honest": 0.25}, ())
     assert seconds < 30
+
+
+@pytest.mark.parametrize("is_validator", [False, True])
+def test_liar_that_sprints_and_then_drips_does_not_outlast_the_rest_of_the_others(is_validator):
+    """The honest peer needs 400 s, and its first attempt earns it a rest of 82 s or more."""
+    seconds, _ = prove_past({b"sprinter": 1, b"honest": 20}, {b"honest", *[b"sprinter"] * is_validator}, limit_s=2_000)
+    assert seconds < (1_200 if is_validator else 520)
+
+
+def test_invented_headers_do_not_end_the_overdue_attempt_of_a_validator():
+    assert prove_past({b"honest": 20, b"liar": 1}, {b"honest"})[0] == 400
+
+
+def test_heavy_liar_whose_attempts_fail_leaves_draws_to_a_light_validator():
+    seats = {b"liar": 1, b"empty": 1_000, b"honest": 1}
+    assert prove_past({b"liar": 200, b"empty": 1, b"honest": 0.25}, seats)[0] < 30
 
 
 def test_proof_among_equally_slow_validators_sends_few_headers_twice():

@@ -133,6 +133,12 @@ class _PeerRecord:
     waits_since: int  # when it was last asked, or else first seen
     doublings: int = 0  # its timeouts, up to DOUBLINGS_MAX
     rests_until: int = 0  # it gets no added attempt before this time
+    # The speed of its last attempt, if that was too slow. Its rest ends once the main attempt has fallen to half of it.
+    ns_per_header: int | None = None
+
+    def is_rested(self, main: _Attempt, now: int) -> bool:
+        is_faster = self.ns_per_header is not None and 2 * self.ns_per_header * main.length <= now - main.began
+        return is_faster or self.rests_until <= now
 
 
 class PastProof:
@@ -190,6 +196,8 @@ class PastProof:
                 record = self._records[attempt.peer]
                 record.doublings = min(record.doublings + 1, DOUBLINGS_MAX)
                 self._end(attempt)
+                faster = (one for one in self._attempts.values() if one.outpaces(attempt, now))
+                self._main = self._main or next(faster, None)
         candidates = self._candidates(now)
         if self._main is None and candidates and self._main_from <= now:
             validators = [peer for peer in candidates if peer in self._seats()]
@@ -208,7 +216,7 @@ class PastProof:
     def _add_attempts(self, main: _Attempt, now: int) -> None:
         """Ask a validator beside the main attempt; if that is overdue, also another peer, which may be a new one."""
         seats, count = self._seats(), min(main.count, PROBE_HEADERS)
-        rested = [peer for peer in self._candidates(now) if self._records[peer].rests_until <= now]
+        rested = [peer for peer in self._candidates(now) if self._records[peer].is_rested(main, now)]
         if validators := [peer for peer in rested if peer in seats]:
             self._start(draw_peer(self._random, validators, seats, by_seats=True), count)
         if self._overdue_from(main) <= now and (others := [peer for peer in rested if peer not in seats]):
@@ -230,8 +238,19 @@ class PastProof:
         return max(self._overdue_from(attempt), attempt.asked_at + (TIMEOUT << self._records[attempt.peer].doublings))
 
     def _is_overtaken(self, attempt: _Attempt, now: int) -> bool:
-        others = (one for one in self._attempts.values() if one is not attempt)
-        return self._overdue_from(attempt) <= now and any(one.outpaces(attempt, now) for one in others)
+        """Return whether an overdue attempt must yield. Invented headers are small, so speed proves little."""
+        if now < self._overdue_from(attempt):
+            return False
+        seats = self._seats()
+        if attempt.peer in seats:
+            return any(one.peer in seats and one.outpaces(attempt, now) for one in self._attempts.values())
+        # A validator that has answered properly before takes over from any other peer.
+        has_answered = (
+            self._records[peer].ns_per_header is not None for peer in self._candidates(now) if peer in seats
+        )
+        return (attempt is self._main and any(has_answered)) or any(
+            one.outpaces(attempt, now) for one in self._attempts.values()
+        )
 
     def _overdue_from(self, attempt: _Attempt) -> int:
         timeout = TIMEOUT + TIMEOUT_PER_HEADER * attempt.length
@@ -245,7 +264,9 @@ class PastProof:
     def _end(self, attempt: _Attempt) -> None:
         del self._attempts[attempt.peer]
         if (record := self._records.get(attempt.peer)) is not None:
-            record.waits_since = self._out.now
+            # A heavy liar whose attempts fail would otherwise win all draws.
+            record.waits_since, record.ns_per_header = self._out.now, None
+            record.rests_until = self._out.now + TIMEOUT * len(self._seats().keys() & self._records)
         if attempt is self._main:
             self._main = None
 
@@ -289,8 +310,9 @@ class PastProof:
         else:
             seats = self._seats()
             alike = sum((one in seats) == (peer in seats) for one in self._records)
-            self._records[peer].rests_until = now + REST_FACTOR * alike * (now - attempt.began)
+            record, took = self._records[peer], now - attempt.began
             self._end(attempt)
+            record.rests_until, record.ns_per_header = now + REST_FACTOR * alike * took, took // attempt.length
         self.look()
 
     def fired(self, _: str) -> None:
