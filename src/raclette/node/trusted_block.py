@@ -243,7 +243,10 @@ class PastProof:
             return False
         seats = self._seats()
         if attempt.peer in seats:
-            return any(one.peer in seats and one.outpaces(attempt, now) for one in self._attempts.values())
+            rivals = (
+                one for peer, one in self._attempts.items() if peer in seats and not self._records[peer].doublings
+            )
+            return any(one.outpaces(attempt, now) for one in rivals)
         # A validator that has answered properly before takes over from any other peer.
         has_answered = (
             self._records[peer].ns_per_header is not None for peer in self._candidates(now) if peer in seats
