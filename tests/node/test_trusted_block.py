@@ -218,8 +218,15 @@ def test_liar_that_sprints_and_then_drips_does_not_outlast_the_rest_of_the_other
     assert seconds < (1_200 if is_validator else 520)
 
 
-def test_invented_headers_do_not_end_the_overdue_attempt_of_a_validator():
-    assert prove_past({b"honest": 20, b"liar": 1}, {b"honest"})[0] == 400
+@pytest.mark.parametrize("validators", [[b"honest"], [b"honest", b"liar"]])
+def test_invented_headers_do_not_end_the_overdue_attempt_of_a_validator(validators):
+    assert prove_past({b"honest": 20, b"liar": 1}, validators)[0] == 400
+
+
+def test_dripping_validator_lets_only_one_of_equally_slow_validators_go_on():
+    peers = {b"liar": 200, **{b"honest %d" % number: 10 for number in range(4)}}
+    seconds, headers = prove_past(peers, list(peers))
+    assert (seconds, headers < 1.15 * 20_000) == (210, True)
 
 
 def test_heavy_liar_whose_attempts_fail_leaves_draws_to_a_light_validator():

@@ -8,8 +8,8 @@ The requests are ordinary ones, so peers of any version can answer.
 An *attempt* asks one peer for all these headers, oldest first, and keeps its hashes to itself. The *main attempt* goes
 from peer to peer until one succeeds. A liar can draw its own out, since each invented header earns it more time. So
 validators are added beside it (RELAY-22 in spec/relay.md), and stay only while they are much faster: on a full line,
-two attempts would merely halve each other's speed. For the same reason, an attempt that is *overdue* but still answers
-ends only once another is much faster.
+two attempts would merely halve each other's speed. An attempt that is *overdue* but still answers may be on such a
+line, so a validator's goes on, and another peer's ends only for a better one.
 
 The operator names the trusted block in the node's configuration. That needs a protocol with *terms*, one in which the
 validators change their own set by signed *approvals*. Peers are node ids, and times are in nanoseconds. `mark` labels a
@@ -238,22 +238,20 @@ class PastProof:
         return max(self._overdue_from(attempt), attempt.asked_at + (TIMEOUT << self._records[attempt.peer].doublings))
 
     def _is_overtaken(self, attempt: _Attempt, now: int) -> bool:
-        """Return whether an overdue attempt must yield. Invented headers are small, so speed proves little."""
-        if now < self._overdue_from(attempt):
-            return False
+        """Return whether an overdue attempt must yield. A validator's never does, since invented headers are faster."""
         seats = self._seats()
-        if attempt.peer in seats:
-            rivals = (
-                one for peer, one in self._attempts.items() if peer in seats and not self._records[peer].doublings
-            )
-            return any(one.outpaces(attempt, now) for one in rivals)
-        # A validator that has answered properly before takes over from any other peer.
-        has_answered = (
-            self._records[peer].ns_per_header is not None for peer in self._candidates(now) if peer in seats
-        )
-        return (attempt is self._main and any(has_answered)) or any(
-            one.outpaces(attempt, now) for one in self._attempts.values()
-        )
+        if attempt.peer in seats or now < self._overdue_from(attempt):
+            return False
+        waiting = (self._records[peer] for peer in self._candidates(now) if peer in seats)
+        if attempt is self._main and any(record.ns_per_header is not None for record in waiting):
+            return True  # a validator that has answered properly takes over
+        return any(one.outpaces(attempt, now) for one in self._attempts.values())
+
+    def _may_continue(self, attempt: _Attempt, *, is_first_answer: bool) -> bool:
+        """Return whether an attempt is the main one, or beats it; at its first answer, those of all validators too."""
+        main, seats, now = self._main, self._seats() if is_first_answer else {}, self._out.now
+        rivals = (one for one in self._attempts.values() if one is not attempt and (one is main or one.peer in seats))
+        return attempt is main or all(attempt.length > one.length or attempt.outpaces(one, now) for one in rivals)
 
     def _overdue_from(self, attempt: _Attempt) -> int:
         timeout = TIMEOUT + TIMEOUT_PER_HEADER * attempt.length
@@ -289,7 +287,7 @@ class PastProof:
         A peer on another chain is not penalised: it may have been deceived itself, or the operator's block may be
         wrong.
         """
-        attempt, main, now = self._attempts.get(peer), self._main, self._out.now
+        attempt, now = self._attempts.get(peer), self._out.now
         if attempt is None or answer.request != attempt.request:
             return
         self.owing.discard(peer)
@@ -306,7 +304,7 @@ class PastProof:
             mark("past-unproven")
             self._main_from = now + PAUSE
             self._end(attempt)
-        elif main is None or main is attempt or attempt.length > main.length or attempt.outpaces(main, now):
+        elif self._may_continue(attempt, is_first_answer=length_before == 1):
             self._request_headers(
                 attempt, (attempt.length - length_before) * ANSWER_TIME // max(now - attempt.asked_at, 1)
             )
