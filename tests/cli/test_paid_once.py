@@ -289,6 +289,18 @@ def test_answer_that_leaves_a_doubt_is_asked_for_again(chain, shell, answer):
 
 
 @on_bank
+def test_skip_of_one_equal_row_is_not_taken_for_that_of_another(chain, shell):
+    def run(rows, *answer):
+        Path("wages.csv").write_text(f"{PAYEES[0]},9" if rows == 0 else f"{PAYEES[0]},1\n" * rows)
+        return pay(shell, "--id", "may", *answer).code
+
+    assert [run(0), run(1), run(1, "--skip-doubtful", "1")] == [0, REFUSED, 0]
+    assert [run(2), run(2, "--skip-doubtful", "2")] == [REFUSED, 0]
+    assert [run(4), run(4, "--skip-doubtful", "3", "--again")] == [REFUSED, 0]
+    assert balances(shell)[0] == 10
+
+
+@on_bank
 @pytest.mark.parametrize("ids", ["table", "retyped", "rows", "none"])
 def test_row_that_was_skipped_for_another_amount_stays_skipped(chain, shell, monkeypatch, ids):
     write_table(ids="may" * (ids == "rows"))

@@ -195,10 +195,10 @@ class Treasurer:
                 assert self.has_edited_paid or self.received() == self.owed()
                 signed, self.ticks_left = set(self.signed), 0
                 assert self.run().code == 0 or self.has_edited_paid  # equal payments may have changed their rows
+                assert set(self.signed) == signed
                 if self.keeps_ids:
                     self.change_wallet()
                     self.run()
-                assert set(self.signed) == signed
                 return
         pytest.fail("the advice does not finish the table")
 

@@ -12,6 +12,7 @@ The log is the file `waiting/signed/KEY`. Each line is a JSON object with `forma
 | `begun`, `height` | the ids of a table that is being paid, and the chain's height before it |
 | `adopted`, `dismissed` | [payment, id] for other payments that count for that table, and for those that do not |
 | `skipped` | [payment, id, wei] for the rows that the user has skipped for an unconfirmed or unequal payment |
+| `skipped_lines` | with `begun`: the lines that were skipped, which tells equal rows apart |
 | `finished`, `at` | the ids of a table that was reported as paid, or was dropped, and the time of its last payment |
 | `listed` | [payment, id, wei] for the rows that were shown as doubtful or skipped; [payment, "", 0] for suspects |
 | `warned` | after a refusal: `ID` for hidden transactions, `behind ID` for the node's lag, or `displaced HASH ID` |
@@ -53,6 +54,7 @@ class SigningLog:
         self.dismissed = defaultdict[str, set[str]](set)  # the ids for which a payment was not meant
         self.skipped = Counter[tuple[str, str, int]]()  # with the number of such rows
         self.listed = Counter[tuple[str, str, int]]()  # likewise
+        self.skipped_lines: dict[str, set[int]] = {}  # by a table's least id
         self.warned: set[str] = set()
         self.unfinished: dict[str, int] = {}  # by id, the height at which its table was begun
         self.finished: dict[str, float] = {}  # by id, in seconds since 1970
@@ -97,6 +99,8 @@ class SigningLog:
         self.final.update({key: (block, succeeded) for key, block, succeeded in entry.get("final", ())})
         for payment_id in entry.get("begun", ()):
             self.unfinished.setdefault(payment_id, entry["height"])
+        if "skipped_lines" in entry:
+            self.skipped_lines[entry["begun"][0]] = set(entry["skipped_lines"])
         for payment, payment_id in entry.get("adopted", ()):
             self.adopted[payment].append(payment_id)
         for payment, payment_id in entry.get("dismissed", ()):

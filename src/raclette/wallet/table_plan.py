@@ -216,9 +216,8 @@ class TablePlan:
         verdicts = reconcile(rows, self._payments, self._kind, self._begun_at())
         skips = self._log.skipped.copy()  # an answer holds for as many rows as it was given for
         # Among equal rows, a logged skip belongs to the lines for which the user has given it.
-        order = [
-            (one.payment.line not in self._skipped, one.payment.line not in self.answers.skipped) for one in self.lines
-        ]
+        given_for = self._skipped or self._log.skipped_lines.get(self.rows[0].id, ())
+        order = [one.payment.line not in given_for for one in self.lines]
         for at in sorted(range(len(rows)), key=order.__getitem__):
             line, row, (state, payment, suspects) = self.lines[at], rows[at], verdicts[at]
             number, line.earlier, line.suspects = line.payment.line, payment, suspects
@@ -350,7 +349,14 @@ class TablePlan:
         id_of = {self.past.person_of(row.purpose.payee): row.id for row in repeated}
         dismissed = [(one.reference, id_of[one.purpose.payee]) for one in self._payments if one.reference in references]
         ids, height = sorted({row.id for row in self.rows}), self._planned_height
-        self._log.append(begun=ids, height=height, adopted=adopted, skipped=skipped, dismissed=dismissed)
+        self._log.append(
+            begun=ids,
+            height=height,
+            adopted=adopted,
+            skipped=skipped,
+            dismissed=dismissed,
+            skipped_lines=sorted(self._skipped),
+        )
         if self._dropped:
             self._log.append(finished=sorted(self._dropped), at=0)
 
