@@ -214,8 +214,8 @@ def test_proof_does_not_wait_for_a_dripping_peer_if_no_validator_is_known():
 @pytest.mark.parametrize("is_validator", [False, True])
 def test_liar_that_sprints_and_then_drips_does_not_outlast_the_rest_of_the_others(is_validator):
     """The honest peer needs 400 s, and its first attempt earns it a rest of 82 s or more."""
-    seconds, _ = prove_past({b"sprinter": 1, b"honest": 20}, {b"honest", *[b"sprinter"] * is_validator}, limit_s=2_000)
-    assert seconds < (1_200 if is_validator else 520)
+    seconds, _ = prove_past({b"sprinter": 1, b"honest": 20}, {b"honest", *[b"sprinter"] * is_validator})
+    assert seconds < 450
 
 
 @pytest.mark.parametrize("validators", [[b"honest"], [b"honest", b"liar"]])

@@ -116,14 +116,19 @@ class _Attempt:
     request: int = 0  # the id of its last request; answers to earlier ones are ignored
     asked_at: int = 0
     count: int = 0  # the headers in its last request
+    last_ns_per_header: int = 0  # in its last answer
 
     @property
     def length(self) -> int:
         return len(self.hashes) // HASH_BYTES
 
+    def ns_per_header(self, now: int) -> int:
+        """Return its average, or that of its last answer if that is more: a fast start excuses no later dripping."""
+        return max((now - self.began) // self.length, self.last_ns_per_header)
+
     def outpaces(self, other: _Attempt, now: int) -> bool:
         """Return whether this attempt has brought headers, and is twice as fast as the other."""
-        return self.length > 1 and self.length * (now - other.began) >= 2 * other.length * (now - self.began)
+        return self.length > 1 and 2 * self.ns_per_header(now) <= other.ns_per_header(now)
 
 
 @dataclass(slots=True)
@@ -137,7 +142,7 @@ class _PeerRecord:
     ns_per_header: int | None = None
 
     def is_rested(self, main: _Attempt, now: int) -> bool:
-        is_faster = self.ns_per_header is not None and 2 * self.ns_per_header * main.length <= now - main.began
+        is_faster = self.ns_per_header is not None and 2 * self.ns_per_header <= main.ns_per_header(now)
         return is_faster or self.rests_until <= now
 
 
@@ -296,6 +301,7 @@ class PastProof:
             if header.parent_hash != attempt.hashes[-HASH_BYTES:]:
                 break
             attempt.hashes += header.hash
+        attempt.last_ns_per_header = (now - attempt.asked_at) // max(attempt.length - length_before, 1)
         if attempt.length == length_needed and attempt.hashes.endswith(self.trusted.hash):
             self.is_proven, self._proven_hashes, self._attempts, self._main = True, attempt.hashes, {}, None
             self._out.cancel_timer(OWNER, "next")
@@ -305,15 +311,13 @@ class PastProof:
             self._main_from = now + PAUSE
             self._end(attempt)
         elif self._may_continue(attempt, is_first_answer=length_before == 1):
-            self._request_headers(
-                attempt, (attempt.length - length_before) * ANSWER_TIME // max(now - attempt.asked_at, 1)
-            )
+            self._request_headers(attempt, ANSWER_TIME // max(attempt.last_ns_per_header, 1))
         else:
             seats = self._seats()
             alike = sum((one in seats) == (peer in seats) for one in self._records)
             record, took = self._records[peer], now - attempt.began
             self._end(attempt)
-            record.rests_until, record.ns_per_header = now + REST_FACTOR * alike * took, took // attempt.length
+            record.rests_until, record.ns_per_header = now + REST_FACTOR * alike * took, attempt.ns_per_header(now)
         self.look()
 
     def fired(self, _: str) -> None:
