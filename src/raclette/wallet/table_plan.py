@@ -216,7 +216,7 @@ class TablePlan:
         verdicts = reconcile(rows, self._payments, self._kind, self._begun_at())
         skips = self._log.skipped.copy()  # an answer holds for as many rows as it was given for
         # Among equal rows, a logged skip belongs to the lines for which the user has given it.
-        given_for = self._skipped or self._log.skipped_lines.get(self.rows[0].id, ())
+        given_for = set(self._skipped) or self._log.skipped_lines.get(self.rows[0].id, set())
         order = [one.payment.line not in given_for for one in self.lines]
         for at in sorted(range(len(rows)), key=order.__getitem__):
             line, row, (state, payment, suspects) = self.lines[at], rows[at], verdicts[at]
