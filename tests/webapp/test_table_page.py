@@ -266,7 +266,6 @@ def test_row_that_was_skipped_for_another_amount_is_not_paid_unasked(network, pr
     network.run("send", "sample-2", "1.50")
     preview(payer, ROWS, "3 rows may be paid already", table_id="May")
     payer.use(SKIP_THEM, "Still to pay 3.00")
-    payer.tick(SPELLING)
     payer.use("Pay 3.00", "Done")
     preview(payer, ROWS, "1 row may be paid already", "already paid 1.50", table_id="May")
 
