@@ -14,12 +14,13 @@ from rpc_world import CHAIN_ID
 from cli.shell import MiningBackend, serve
 from cli.test_treasury_commands import BOB, founded
 from raclette.chain.genesis import Genesis, even_alloc
+from raclette.chain.next_block_fees import expected_context
 from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transfer
 from raclette.cli.accounts import table_payments
 from raclette.cli.output import REFUSED, USAGE
 from raclette.primitives.keys import checksum_address
-from raclette.primitives.units import ETHER
+from raclette.primitives.units import ETHER, SECOND
 from raclette.store.unique_signer import UniqueSigner
 from raclette.wallet import account_transactions, signing_log, submission
 from raclette.wallet.client import RpcClient
@@ -56,6 +57,14 @@ def write_table(header="name,amount", ids=""):
 
 def pay(shell, *options, wallet="wallet"):
     return shell("send", "--table", "wages.csv", "--yes", "--wallet", wallet, *options)
+
+
+def let_a_month_pass(monkeypatch):
+    then = int(time.time()) + 31 * 86_400
+    monkeypatch.setattr(time, "time", lambda: then)
+    monkeypatch.setattr(
+        MiningBackend, "next_context", lambda node: expected_context(node.ledger, node.head, then, bytes(20))
+    )
 
 
 def test_id_pays_once_from_two_wallets_and_next_months_needs_no_option(chain, shell):
@@ -239,8 +248,7 @@ def test_each_row_is_synced_before_it_is_sent(chain, shell, monkeypatch):
 def test_finished_table_without_ids_stops_after_twelve_hours(chain, shell, monkeypatch, wallet):
     write_table()
     assert pay(shell).code == 0
-    next_month = time.time() + 31 * 86_400
-    monkeypatch.setattr(time, "time", lambda: next_month)
+    let_a_month_pass(monkeypatch)
     for late in (pay(shell, wallet=wallet), pay(shell, wallet=wallet)):
         assert (late.code, "add --again once" in " ".join(late.err.split())) == (REFUSED, True)
     assert [pay(shell, *options, wallet=wallet).code for options in (["--again"], [])] == [0, 0]
@@ -251,7 +259,7 @@ def test_finished_table_without_ids_stops_after_twelve_hours(chain, shell, monke
 def test_skip_reaches_no_row_that_again_has_answered_unlisted(chain, shell, monkeypatch, is_edited):
     write_table()
     assert pay(shell).code == 0
-    monkeypatch.setattr(time, "time", lambda now=time.time: now() + 31 * 86_400)
+    let_a_month_pass(monkeypatch)
     Path("wages.csv").write_text(Path("wages.csv").read_text().replace(",6", f",{6 + is_edited}"))
     assert shell("send", PAYEES[0], "1").code == 0  # an advance
     assert [pay(shell, "--again", *answer).code for answer in ((), ("--skip-doubtful", "all"))] == [REFUSED, 0]
@@ -323,7 +331,7 @@ def test_again_does_not_mix_next_month_into_an_old_table_without_ids(chain, shel
         assert pay(shell).code == 137
     Path("wages.csv").write_text(Path("wages.csv").read_text().replace(",6", ",7"))
     assert [pay(shell, *answer).code for answer in ((), ("--skip-doubtful", "all"))] == [REFUSED, 0]
-    monkeypatch.setattr(time, "time", lambda now=time.time: now() + 31 * 86_400)
+    let_a_month_pass(monkeypatch)
     if wallet == "wallet":  # the other wallet lacks the skips of the edited table, and this one those of the original
         write_table()
     for _ in range(2):
@@ -366,9 +374,14 @@ def test_table_that_release_0_27_has_begun_is_continued(chain, shell, name):
 
 
 @on_bank
-def test_left_over_again_repeats_no_row_of_another_wallet_or_of_a_table_just_finished(chain, shell):
+@pytest.mark.parametrize("errors_in_days", [(0, 0), (-1, 0), (0, 1)])
+def test_left_over_again_repeats_no_row_of_another_wallet_or_of_a_table_just_finished(
+    chain, shell, monkeypatch, errors_in_days
+):
     write_table()
+    monkeypatch.setattr(time, "time", lambda: time.time_ns() / SECOND + errors_in_days[0] * 86_400)
     assert pay(shell, "--again").code == 0
+    monkeypatch.setattr(time, "time", lambda: time.time_ns() / SECOND + errors_in_days[1] * 86_400)
     Path("wages.csv").write_text(Path("wages.csv").read_text() + f"\n{PAYEES[0]},7")
     assert [pay(shell, "--again", wallet=wallet).code for wallet in ("wallet", "laptop")] == [REFUSED, REFUSED]
     assert balances(shell) == [1, 2, 3, 4, 5, 6]

@@ -16,7 +16,7 @@ from raclette.ledgers.traits import TREASURY
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.wallet.account_transactions import AccountTransactions, Earlier
-from raclette.wallet.chain_facts import block_times, status_of
+from raclette.wallet.chain_facts import block_times, status_of, time_at
 from raclette.wallet.client import RpcClient
 from raclette.wallet.folder import Wallet
 from raclette.wallet.horizons import horizon_in
@@ -182,6 +182,19 @@ class AccountPast:
     async def is_recent(self, block: int) -> bool:
         """Return whether the node has a block, and its time is within `RETRIES_S` of this computer's."""
         return abs(time.time() - (await block_times(self._client, [block])).get(block, 0)) <= RETRIES_S
+
+    async def recent_ids(self, payments: Iterable[Paid]) -> set[str]:
+        """Return the ids of the payments that are at most `RETRIES_S` old by the node's clock, not this computer's."""
+        ids_in = defaultdict[int, set[str]](set)
+        for one in payments:
+            if (block := self.transactions[one.hash].block) is not None:
+                ids_in[block].update(one.ids)
+        now, recent = await time_at(self._client), set[str]()
+        for block in sorted(ids_in, reverse=True):
+            if now - (await block_times(self._client, [block])).get(block, 0) > RETRIES_S:
+                break
+            recent |= ids_in[block]
+        return recent
 
     async def check(self, sent: Sent, payment_id: str, *, again: bool) -> None:
         """Let a command's newly signed transaction pass if its id is new. Raises SentBefore and Refused.

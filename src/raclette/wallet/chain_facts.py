@@ -57,6 +57,14 @@ async def block_times(client: RpcClient, blocks: Sequence[int]) -> dict[int, int
     return {}
 
 
+async def time_at(client: RpcClient) -> int:
+    """Return the time by the node's clock, in seconds since 1970."""
+    block = await _call_with_page_fallback(
+        client, lambda page: {"timestamp": hex(page["time"])}, "eth_getBlockByNumber", "pending", False
+    )
+    return int(block["timestamp"], 16)
+
+
 async def is_sample_chain(client: RpcClient) -> bool:
     """Return whether the node says that it runs a chain of `raclette up`, or a development chain."""
     # False asks for the block without its full transactions.

@@ -65,6 +65,7 @@ class TablePlan:
         self._kind: Ids = "rows"
         self._name = self._old_name = ""  # of a table whose rows have no ids of their own
         self._is_next_round = False  # whether `again` repeats a finished table without ids
+        self._recent_ids: set[str] = set()  # those with a payment that is not old by the node's clock
         self._planned_height = 0  # of the account's last transaction before `make`
         self.rows: list[Row] = []
         self._payments: list[Paid] = []
@@ -123,6 +124,8 @@ class TablePlan:
         if not self.has_ids and self.in_state(*IN_DOUBT) and (paid := self.in_state("paid before")):
             blocks = (self.past.transactions[line.earlier.hash].block or 0 for line in paid if line.earlier)
             self.is_stale = not await self.past.is_recent(min(blocks))
+        if not self.has_ids and self.in_state(*IN_DOUBT):
+            self._recent_ids = await self.past.recent_ids(self._payments)
         self._answer()
         if (missing := self.in_state("not paid")) and not self.in_state(*IN_DOUBT):
             self.past.require_current(self.rows[0].id, transactions=len(missing), again=answers.again)
@@ -303,7 +306,8 @@ class TablePlan:
             return False
         if self._is_next_round and is_round(name_in(earlier.ids[-1])):
             return True
-        return time.time() - self._log.finished.get(earlier.ids[-1], math.inf) > RETRIES_S
+        is_old = time.time() - self._log.finished.get(earlier.ids[-1], math.inf) > RETRIES_S
+        return is_old and earlier.ids[-1] not in self._recent_ids  # this computer's clock may be wrong, or have been
 
     def note_listed(self) -> None:
         """Remember that the user has seen the doubts, so that the next command's options answer them."""
