@@ -341,6 +341,74 @@ def test_again_does_not_mix_next_month_into_an_old_table_without_ids(chain, shel
     assert balances(shell)[:5] == [2, 4, 6, 8, 10]
 
 
+def test_finished_table_is_not_paid_twice_where_a_spreadsheet_has_changed_some_ids(chain, shell):
+    def run(*ids, answer=()):
+        rows = (f"{payee},1,{one}" for payee, one in zip(PAYEES, ids, strict=False))
+        Path("wages.csv").write_text("\n".join(("name,amount,id", *rows)))
+        return pay(shell, *answer).code
+
+    assert [run("098", "099", "100"), run(98, 99, 100, 101)] == [0, REFUSED]
+    assert (run(98, 99, 100, 101, answer=("--skip-doubtful", "all")), balances(shell)) == (0, [1, 1, 1, 1, 0, 0])
+
+
+@on_bank
+def test_lines_of_an_answer_hold_only_while_the_rows_keep_them(chain, shell):
+    for payee, amount in zip(PAYEES[1:3], "23", strict=True):
+        assert shell("send", payee, amount, "--wallet", "laptop").code == 0
+    write_table()
+    assert pay(shell, "--id", "may").code == REFUSED
+    Path("wages.csv").write_text(Path("wages.csv").read_text().replace(f"{PAYEES[0]},1\n", ""))
+    refused = pay(shell, "--id", "may", "--skip-doubtful", "3", "--again")
+    assert (refused.code, "have other lines" in " ".join(refused.err.split())) == (REFUSED, True)
+    assert pay(shell, "--id", "may", "--skip-doubtful", "2", "--again").code == 0
+    assert balances(shell) == [0, 2, 6, 4, 5, 6]
+
+
+@on_bank
+def test_next_round_reaches_no_other_table_that_was_just_finished(chain, shell, monkeypatch):
+    write_table()
+    assert pay(shell).code == 0
+    Path("wages.csv").write_text(Path("wages.csv").read_text() + f"\n0x{'31' * 20},7")
+    assert [pay(shell, "--again").code for _ in range(2)] == [REFUSED, 0]
+    write_table()
+    assert (pay(shell, "--again").code, balances(shell)) == (REFUSED, [2, 4, 6, 8, 10, 12])
+
+
+@on_bank
+def test_again_that_exits_with_5_can_be_repeated(chain, shell, monkeypatch):
+    write_table()
+    with killed_at(monkeypatch, SigningLog, "note_signed", 3):
+        assert pay(shell, "--again").code == 137
+    let_a_month_pass(monkeypatch)
+    assert [pay(shell, "--again").code for _ in range(3)] == [REFUSED] * 3
+    assert balances(shell) == [1, 2, 3, 4, 5, 6]
+    pay(shell)
+    assert (pay(shell, "--again").code, balances(shell)) == (0, [2, 4, 6, 8, 10, 12])
+
+
+@on_bank
+def test_payment_that_is_listed_for_several_rows_is_pointed_out(chain, shell):
+    Path("wages.csv").write_text(f"{PAYEES[0]},1")
+    assert pay(shell, "--id", "may").code == 0
+    Path("wages.csv").write_text(f"{PAYEES[0]},1.5\n{PAYEES[0]},4")
+    advice = " ".join(pay(shell, "--id", "may").err.split())
+    assert ("Lines 1, 2 are listed with the same payment" in advice, "--skip-doubtful all" in advice) == (True, False)
+
+
+@on_bank
+def test_look_at_a_shared_table_forgets_no_skip_of_the_other_wallet(chain, shell):
+    assert shell("send", PAYEES[5], "6").code == 0
+    write_table()
+    answers = (), ("--skip-doubtful", "all")
+    assert [pay(shell, "--id", "may", *answer, wallet="laptop").code for answer in answers] == [REFUSED, 0]
+    Path("wages.csv").write_text(f"{PAYEES[0]},1")
+    assert pay(shell, "--id", "may").code == 0
+    Path("wages.csv").write_text("\n".join(f"{payee},{at}" for at, payee in enumerate(PAYEES[:5], start=1)))
+    assert pay(shell, "--id", "may").code == 0
+    write_table()
+    assert (pay(shell, "--id", "may").code, balances(shell)) == (REFUSED, [1, 2, 3, 4, 5, 6])
+
+
 @on_bank
 def test_again_that_is_left_over_from_an_interrupted_command_pays_no_unlisted_row(chain, shell, monkeypatch):
     write_table()

@@ -13,10 +13,14 @@ from rpc_world import CHAIN_ID, FakeBackend
 from cli.shell import serve
 from cli.test_paid_once import PAYEES, balances, chain, killed_at, on_bank, pay, transactions_lost
 from raclette.chain.genesis import Genesis, even_alloc
+from raclette.chain.presets import sample_key
+from raclette.chain.transaction import sign_transaction
 from raclette.cli.accounts import table_payments
 from raclette.cli.output import REFUSED
+from raclette.ledgers.evm.addresses import created_address
 from raclette.node.horizon import Horizon
 from raclette.primitives.errors import Refused
+from raclette.primitives.keys import checksum_address
 from raclette.primitives.units import ETHER
 
 __all__ = ["chain"]
@@ -225,6 +229,30 @@ def test_next_round_is_not_reported_as_paid_by_a_node_that_is_behind(net, monkey
         says_it_is_behind(net.loser)
     monkeypatch.setattr(time, "time", lambda: now() + days * 86_400)
     assert [net.pay(net.loser, rows, *words).code for words in (options, ())] == [REFUSED, REFUSED]
+
+
+def test_finished_table_that_is_not_final_raises_its_doubts_on_another_branch(net, shell):
+    net.winner.backend.mines = net.loser.backend.mines = True
+    rows = [(BEN, 2), (CEM, 3)]
+    assert net.pay(net.winner, rows).code == 0
+    # On `coins`, one transaction has all rows, and the new one takes its coin without a question.
+    assert any(net.pay(net.loser, [(ANN, 1), *rows], *answer).code == 0 for answer in ((), ("--skip-doubtful", "all")))
+    net.heal()
+    assert balances(shell)[1:3] == [2, 3]
+
+
+@pytest.mark.parametrize("chain", ["evm"], indirect=True)
+@pytest.mark.parametrize("options", [(), ("--id", "may")])
+def test_failed_payment_is_no_reason_to_skip_its_corrected_row(chain, shell, options):
+    reverting = bytes.fromhex("6460006000fd6000526005601bf3")  # deploys PUSH1 0, PUSH1 0, REVERT
+    fields = {"chain_id": CHAIN_ID, "nonce": 0, "to": b"", "value": 0, "gas": 200_000, "max_fee": 10**10}
+    chain.submit(sign_transaction(sample_key(1), **fields, data=reverting))
+    chain.mine(final=True)
+    end_finality(chain)
+    for amount, answer in [(2, ()), (3, ()), (3, ("--skip-doubtful", "all"))]:
+        write([(checksum_address(created_address(sample_key(1).address, 0)), amount)])
+        done = pay(shell, *options, *answer, "--json")
+        assert (done.code, [row["state"] for row in done.json]) == (REFUSED, ["failed"])
 
 
 def test_single_payment_sends_the_lost_row_of_its_id(chain, shell, monkeypatch):

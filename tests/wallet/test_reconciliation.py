@@ -1,7 +1,7 @@
 """Runs the cases of `reconciliation_cases.json`, which the wallet page runs too.
 
-A row is "payee amount id". A payment is "payee amount ids origin", with "-" for no known id. A verdict is a state, and
-the positions of its payment and its further suspects.
+A row is "payee amount id". A payment is "payee amount ids origin", with "-" for no known id, and perhaps its table.
+A verdict is a state, and the positions of its payment and its further suspects.
 """
 
 import json
@@ -17,10 +17,8 @@ CASES = json.loads(Path(__file__).with_name("reconciliation_cases.json").read_te
 
 def verdicts_for(rows, case):
     payments = [
-        Paid(
-            str(position), 0, Purpose(payee.encode(), int(amount)), () if ids == "-" else tuple(ids.split(",")), origin
-        )
-        for position, (payee, amount, ids, origin) in enumerate(map(str.split, case["payments"]))
+        Paid(str(at), 0, Purpose(payee.encode(), int(amount)), () if ids == "-" else tuple(ids.split(",")), *rest)
+        for at, (payee, amount, ids, *rest) in enumerate(map(str.split, case["payments"]))
     ]
     parsed = [Row(Purpose(payee.encode(), int(amount)), row_id) for payee, amount, row_id in map(str.split, rows)]
     verdicts = reconcile(parsed, payments, case["ids"], case.get("begunAt"))

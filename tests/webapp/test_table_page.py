@@ -267,6 +267,7 @@ def test_row_that_was_skipped_for_another_amount_is_not_paid_unasked(network, pr
     preview(payer, ROWS, "3 rows may be paid already", table_id="May")
     payer.use(SKIP_THEM, "Still to pay 3.00")
     payer.use("Pay 3.00", "Done")
+    payer.sees("Skipped")
     preview(payer, ROWS, "1 row may be paid already", "already paid 1.50", table_id="May")
 
 
@@ -283,6 +284,20 @@ def test_look_at_the_paid_rows_with_ids_does_not_finish_their_table(network, pro
     payer.sees("Continue the table")
     preview(payer, "\n".join(rows[:3]), "already paid")
     preview(payer, "\n".join(rows).replace(";00", ";"), "2 rows may be paid already")
+
+
+def test_look_at_the_paid_rows_under_another_id_does_not_finish_their_table(network, proxy, payer, received):
+    interrupt(network, proxy, payer, received, table_id="may")
+    preview(payer, "sample-1;1\nsample-1;4", "2 rows may be paid already")
+    payer.use(SKIP_THEM, "already paid")
+    preview(payer, ROWS, "2 rows may be paid already", table_id="May")
+
+
+def test_finished_table_with_some_respelled_ids_pays_no_row_twice(payer):
+    rows = "name;amount;id\nsample-1;1;099\nsample-2;2;100"
+    preview(payer, rows, "Total 3.00")
+    payer.use("Pay 3.00", "Done")
+    preview(payer, rows.replace("099", "99"), "1 row may be paid already")
 
 
 def test_next_month_is_not_mixed_into_an_old_table_without_ids(network, proxy, payer, received):

@@ -59,7 +59,7 @@ class AccountPast:
         self._persons: dict[bytes, bytes] = {}
 
     async def refresh(self, ids: Container[str] = ()) -> None:
-        """Read what is new. Of finished tables, only those with one of the `ids` are searched for lost rows."""
+        """Read what is new. Final rows of finished tables count as lost only under one of the `ids`."""
         self.log.read()
         self.status = await status_of(self._client)
         await self.sent.refresh(self.status, self._recorded)
@@ -140,10 +140,11 @@ class AccountPast:
     def payments_for(self, rows: Sequence[Row], failures: Container[str] = ()) -> list[Paid]:
         """Return the payments to the rows' payees or under their ids, the oldest first.
 
-        A transaction that has failed counts only if it is among the `failures`, or a row that a fork can still revive.
+        A transaction that has failed counts only for an unchanged row: if it is among the `failures`, or a fork can
+        still revive it.
         """
         log, payees, wanted = self.log, {row.purpose.payee for row in rows}, {row.id for row in rows}
-        payments = []
+        payments, unchanged = [], set(rows)
         # A row is matched with its first payment, so those that have failed or are lost come last.
         for key, one in sorted(
             self.transactions.items(), key=lambda item: (not item[1].succeeded, item[0] in self.lost, item[1].age)
@@ -152,18 +153,23 @@ class AccountPast:
                 continue
             signed_under = log.ids.get(key) or self.found.get(key)
             for output, purpose in enumerate(one.purposes):
-                if (payee := self.person_of(purpose.payee)) in payees or signed_under in wanted:
+                payee = self.person_of(purpose.payee)
+                if not one.succeeded and Row(purpose._replace(payee=payee), signed_under or "") not in unchanged:
+                    continue
+                if payee in payees or signed_under in wanted:
                     reference = f"{key}:{output}"
                     ids = (*([signed_under] if signed_under else ()), *log.adopted.get(reference, ()))
-                    origin = self._origin(key, reference, ids, wanted)
-                    payments.append(Paid(key, output, purpose._replace(payee=payee), ids, origin))
+                    origin, table = self._origin(key, reference, ids, wanted), log.tables.get(ids[0], "") if ids else ""
+                    payments.append(Paid(key, output, purpose._replace(payee=payee), ids, origin, table))
         return payments
 
     def _origin(self, transaction_hash: str, reference: str, ids: Sequence[str], wanted: set[str]) -> Origin:
         # That a payment was not meant for one table says nothing of another, which may be its own under changed ids.
         if not wanted.isdisjoint(self.log.dismissed.get(reference, ())):
             return "dismissed"
-        is_own = transaction_hash in self.log.nonces or reference in self.log.adopted
+        # Another wallet's payment stays foreign to its own table, since that wallet may have skipped other rows.
+        is_adopted = reference in self.log.adopted and self.found.get(transaction_hash) not in wanted
+        is_own = transaction_hash in self.log.nonces or is_adopted
         is_own = is_own or has_record_of(self.wallet, self.chain, transaction_hash)
         if ids and ids[-1] in self.log.unfinished:
             return "unfinished" if is_own or ids[-1] not in wanted else "foreign"

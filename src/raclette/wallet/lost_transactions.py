@@ -34,7 +34,7 @@ class LostTransactions:
         return transaction_hash in self.by_hash
 
     async def refresh(self, status: Mapping[str, Any], recorded: Mapping[str, Sent], ids: Container[str]) -> None:
-        """Find them among the `recorded` ones, and the rows of tables that are unfinished or have one of the `ids`.
+        """Find them among the `recorded` ones, and the rows that are not final, unfinished or under one of the `ids`.
 
         Those with a final rival are logged as abandoned.
         """
@@ -44,7 +44,7 @@ class LostTransactions:
         user_of = {used: one for one in known.values() for used in _inputs_of(one) if used is not None}
         lost, displaced, final_height = {}, set[str](), int(status["finalized"]["number"])
         for key, sent in {**recorded, **log.signed}.items():
-            is_row = key in log.rows and (log.ids[key] in log.unfinished or log.ids[key] in ids)
+            is_row = key in log.rows and (key not in log.final or log.ids[key] in log.unfinished or log.ids[key] in ids)
             if not (is_row or key in recorded) or key in known or key in log.abandoned:
                 continue
             one = self._sent.decoded(sent)

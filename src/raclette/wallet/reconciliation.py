@@ -17,7 +17,7 @@ type Ids = Literal["single", "rows", "table", "none"]
 # - foreign: nothing, since another wallet, program or key has made it.
 type Origin = Literal["settled", "unfinished", "dismissed", "foreign"]
 # - paid: the payment, which may still be pending, carries the row's id.
-# - taken: the row's own id has paid something else.
+# - taken: the row's own id has paid something else. The payment is that one, or one that may have paid the row.
 # - doubtful: the payment may have been meant for the row.
 type State = Literal["paid", "taken", "doubtful", "unpaid"]
 
@@ -38,13 +38,17 @@ class Row(NamedTuple):
 
 
 class Paid(NamedTuple):
-    """An earlier payment: a transaction, or one of its outputs. `ids` are those that it is known to carry."""
+    """An earlier payment: a transaction, or one of its outputs. `ids` are those that it is known to carry.
+
+    `table` names the first of this wallet's tables that has had its id, which connects rows with ids of their own.
+    """
 
     hash: str
     output: int
     purpose: Purpose
     ids: tuple[str, ...]
     origin: Origin
+    table: str = ""
 
     @property
     def reference(self) -> str:
@@ -85,16 +89,25 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
     begun_at = min([*shared, len(payments) if begun_at is None else begun_at])
     start = 0 if ids == "none" or shared else min([begun_at, *(carriers if ids == "table" else ())])
     unexplained = [payment for payment in reversed(payments) if payment not in explained]
-    equal = _equal_suspects(unexplained, trusted={one for one in payments[:start] if one.origin == "settled"})
-    for at, row in list(_open(rows, verdicts)):
-        if equal[row.purpose]:
-            verdicts[at] = Verdict("doubtful", equal[row.purpose].popleft())
+    # A spreadsheet may respell some ids of a table, such as 099, and keep the others.
+    tables = _tables_of(verdict.payment for verdict in verdicts.values())
+    trusted = {one for one in payments[:start] if one.origin == "settled" and one.table not in tables}
+    equal = _equal_suspects(unexplained, trusted)
+    for at, row in enumerate(rows):
+        state, carrying, _ = verdicts.get(at, Verdict("doubtful"))
+        # If a row's id has paid another person, the rows may have been renumbered.
+        is_moved = ids == "rows" and carrying is not None and carrying.purpose.payee != row.purpose.payee
+        if equal[row.purpose] and (carrying is None or is_moved):
+            verdicts[at] = Verdict(state, equal[row.purpose].popleft())
     if ids != "single":
         # An amount may have been edited after it was paid. Any of that person's open rows can be the edited one.
         listed = {verdict.payment for verdict in verdicts.values()}
         related, later, edited = related_ids(rows, listed), set(payments[begun_at:]), dict[bytes, list[Paid]]()
+        newest_row = {one.purpose: one for one in payments if one.table}  # a single payment may be newer
+        copied = _tables_of(newest_row.get(row.purpose) for row in rows) if ids == "none" else set()
         for payment in unexplained:
-            may_be_of_table = payment.origin == "unfinished" or payment in later or not related.isdisjoint(payment.ids)
+            is_related = payment.table in copied or not related.isdisjoint(payment.ids)
+            may_be_of_table = payment.origin == "unfinished" or payment in later or is_related
             if may_be_of_table and payment not in listed and payment.origin != "dismissed":
                 edited.setdefault(payment.purpose.payee, []).append(payment)
         for at, row in enumerate(rows):
@@ -107,6 +120,10 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
 def related_ids(rows: Iterable[Row], matched: Iterable[Paid | None]) -> set[str]:
     """Return the rows' ids, and those of their payments: an edited table without ids has another id than before."""
     return {row.id for row in rows}.union(*(payment.ids for payment in matched if payment is not None))
+
+
+def _tables_of(payments: Iterable[Paid | None]) -> set[str]:
+    return {one.table for one in payments if one is not None and one.table}
 
 
 def _open(rows: Sequence[Row], verdicts: dict[int, Verdict]) -> Iterator[tuple[int, Row]]:

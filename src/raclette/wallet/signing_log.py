@@ -15,6 +15,7 @@ The log is the file `waiting/signed/KEY`. Each line is a JSON object with `forma
 | `skipped_lines` | with `begun`: the lines that were skipped, which tells equal rows apart |
 | `finished`, `at` | the ids of a table that was reported as paid, or was dropped, and the time of its last payment |
 | `listed` | [payment, id, wei] for the rows that were shown as doubtful or skipped; [payment, "", 0] for suspects |
+| `listed_lines` | with `listed`: the lines of those rows, by payment |
 | `warned` | after a refusal: `ID` for hidden transactions, `behind ID` for the node's lag, or `displaced HASH ID` |
 | `checked` | the user has confirmed that no hidden transaction below this nonce was made under an id |
 
@@ -54,9 +55,11 @@ class SigningLog:
         self.dismissed = defaultdict[str, set[str]](set)  # the ids for which a payment was not meant
         self.skipped = Counter[tuple[str, str, int]]()  # with the number of such rows
         self.listed = Counter[tuple[str, str, int]]()  # likewise
+        self.listed_lines: dict[str, set[int]] = {}  # by payment, the lines for which it was last listed
         self.skipped_lines: dict[str, set[int]] = {}  # by a table's least id
         self.warned: set[str] = set()
         self.unfinished: dict[str, int] = {}  # by id, the height at which its table was begun
+        self.tables: dict[str, str] = {}  # by id, the least id of the first table that has had it
         self.finished: dict[str, float] = {}  # by id, in seconds since 1970
         self.checked = 0
         self.reported: set[str] = set()  # the least id of each round that release 0.27 has shown as finished
@@ -99,6 +102,7 @@ class SigningLog:
         self.final.update({key: (block, succeeded) for key, block, succeeded in entry.get("final", ())})
         for payment_id in entry.get("begun", ()):
             self.unfinished.setdefault(payment_id, entry["height"])
+            self.tables.setdefault(payment_id, entry["begun"][0])
         if "skipped_lines" in entry:
             self.skipped_lines[entry["begun"][0]] = set(entry["skipped_lines"])
         for payment, payment_id in entry.get("adopted", ()):
@@ -107,6 +111,7 @@ class SigningLog:
             self.dismissed[payment].add(payment_id)
         self.skipped |= Counter((payment, payment_id, wei) for payment, payment_id, wei in entry.get("skipped", ()))
         self.listed |= Counter((payment, payment_id, wei) for payment, payment_id, wei in entry.get("listed", ()))
+        self.listed_lines |= {payment: set(lines) for payment, lines in entry.get("listed_lines", {}).items()}
         if "warned" in entry:
             self.warned.add(entry["warned"])
         for payment_id in entry.get("finished", ()):

@@ -13,7 +13,7 @@ from raclette.wallet.account_past import AccountPast
 from raclette.wallet.account_transactions import Earlier
 from raclette.wallet.horizons import horizon_in
 from raclette.wallet.names import Recipient
-from raclette.wallet.payment_ids import Rounds, command_id, is_round, name_in, table_id, table_of_old_row
+from raclette.wallet.payment_ids import Rounds, command_id, name_in, table_id, table_of_old_row
 from raclette.wallet.payment_tables import Payment
 from raclette.wallet.reconciliation import Ids, Paid, Purpose, Row, reconcile, related_ids
 from raclette.wallet.send_records import RETRIES_S, stored_ids, transactions_in
@@ -41,6 +41,7 @@ class Answers(NamedTuple):
 
     again: bool = False
     skipped: Container[int] = ()
+    names_lines: bool = False  # whether `skipped` has line numbers from a listing, and not all lines
     drops: bool = False  # whether the unfinished tables of the payments that `again` answers will not be continued
 
 
@@ -62,9 +63,10 @@ class TablePlan:
         self.was_paid = False  # whether `make` has found nothing left to pay or to answer
         # A table without ids that was partly paid long ago, so that `again` may mean its rows or its next round.
         self.is_stale = False
+        self.have_moved = False  # whether the answers name lines, and the doubtful rows were listed with other ones
         self._kind: Ids = "rows"
         self._name = self._old_name = ""  # of a table whose rows have no ids of their own
-        self._is_next_round = False  # whether `again` repeats a finished table without ids
+        self._repeated_round = ""  # the id of the finished table without ids that `again` repeats
         self._recent_ids: set[str] = set()  # those with a payment that is not old by the node's clock
         self._planned_height = 0  # of the account's last transaction before `make`
         self.rows: list[Row] = []
@@ -151,7 +153,7 @@ class TablePlan:
                 f"the table was paid up to block {self.last_block():,}, perhaps by an interrupted run of this command. "
                 "Nothing was sent now. Omit --again to see those payments; after that, --again pays them once more",
             )
-        self._is_next_round = True
+        self._repeated_round = self.rows[0].id
         await self._begin_under(rounds.name(number + 1), rounds.old_name(number + 1), records)
 
     async def _give_up_displaced(self) -> None:
@@ -259,7 +261,12 @@ class TablePlan:
         answers, begun_at = self.answers, self._begun_at()
         later = set(() if begun_at is None else self._payments[begun_at:])
         unanswered = self._log.listed - Counter(self._questions("skipped"))
-        replies, is_complete = list[tuple[Line, Paid]](), True
+        self.have_moved = answers.names_lines and any(
+            line.payment.line not in self._log.listed_lines.get(line.earlier.reference, [line.payment.line])
+            for line in self.in_state(*IN_DOUBT)
+            if line.earlier
+        )
+        replies, is_complete = list[tuple[Line, Paid]](), not self.have_moved
 
         def is_bygone(payment: Paid) -> bool:
             return not self.has_ids and payment not in later and self._is_of_past_table(payment)
@@ -304,7 +311,7 @@ class TablePlan:
         """Return whether this wallet has reported a payment as paid: in the last round, or over `RETRIES_S` ago."""
         if earlier.origin != "settled" or not earlier.ids:
             return False
-        if self._is_next_round and is_round(name_in(earlier.ids[-1])):
+        if self._repeated_round in earlier.ids:
             return True
         is_old = time.time() - self._log.finished.get(earlier.ids[-1], math.inf) > RETRIES_S
         return is_old and earlier.ids[-1] not in self._recent_ids  # this computer's clock may be wrong, or have been
@@ -312,7 +319,11 @@ class TablePlan:
     def note_listed(self) -> None:
         """Remember that the user has seen the doubts, so that the next command's options answer them."""
         questions = self._questions(*IN_DOUBT, "skipped")  # equal rows share a question
-        self._log.append(listed=[*questions, *map(_sighting, self.suspects(*IN_DOUBT))])
+        lines = dict[str, list[int]]()
+        for line in self.in_state(*IN_DOUBT, "skipped"):
+            if line.earlier:
+                lines.setdefault(line.earlier.reference, []).append(line.payment.line)
+        self._log.append(listed=[*questions, *map(_sighting, self.suspects(*IN_DOUBT))], listed_lines=lines)
 
     def _questions(self, *states: LineState) -> list[tuple[str, str, int]]:
         pairs = zip(self.lines, self.rows, strict=True)
@@ -346,7 +357,7 @@ class TablePlan:
                 continue
             if one.purpose != row.purpose or one.hash in self.past.lost.unconfirmed:
                 skipped.append(one.question(row))
-            if one.ids[-1:] != (row.id,) or one.origin == "foreign":
+            if one.ids[-1:] != (row.id,) or (one.origin == "foreign" and one.reference not in self._log.adopted):
                 adopted.append((one.reference, row.id))
         references = self._dismissed - {one.reference for one in self._skipped.values()}
         repeated = (row for line, row in zip(self.lines, self.rows, strict=True) if line.payment.line in self._repeated)

@@ -66,16 +66,17 @@ def pay_table(path: Path, sending: Sender, key: AccountKey, rpc: str, options: T
     if name == "":
         raise ConfigError("--id is empty; give the table an id, or omit the option")
     skipped = _lines_in(options.skip_doubtful, last_line=reading.items[-1].line)
+    answers = Answers(sending.again, skipped, options.skip_doubtful not in ("", "all"), options.drop_unfinished)
 
     async def work(client: RpcClient) -> None:
         capabilities = await operations.capabilities_for(client, "send")
         lines = await _resolve(client, wallet, path, reading.items, has_coins=OUTPUTS in capabilities)
         chain = await request_of(client, key.address, sending.command, ())
         plan = TablePlan(AccountPast(client, key, wallet.folder, chain), lines)
-        await plan.make(name, Answers(sending.again, skipped, options.drop_unfinished))
+        await plan.make(name, answers)
         sent_before = plan.in_state("paid before", "pending")  # a node that catches up may find those in old blocks
         payer = TablePayer(client, key, plan, await price_at(client))
-        if options.skip_doubtful != "all":
+        if answers.names_lines:
             _refuse_skipping_unpaid(plan, skipped)
         if not plan.was_paid and not plan.in_state(*IN_DOUBT):
             if TREASURY in capabilities:
@@ -213,17 +214,22 @@ async def _finish(client: RpcClient, plan: TablePlan, first_block: int | None) -
         earlier_at = (await block_times(client, [block])).get(block, 0)
     if plan.was_paid or reported_at:
         paid_at = reported_at or earlier_at
-    with suppress(OSError):  # the next table then stops and asks
-        plan.note_reported(paid_at)
-    if abs(now - earlier_at) > RETRIES_S:  # a time in the future comes from a wrong clock, and tells nothing
+    is_late = abs(now - earlier_at) > RETRIES_S  # a time in the future comes from a wrong clock, and tells nothing
+    # A refused command may be repeated as it is, and its --again would then pay a reported table anew.
+    if not (is_late and plan.answers.again):
+        with suppress(OSError):  # the next table then stops and asks
+            plan.note_reported(paid_at)
+    if is_late:
         what = "was paid" if plan.was_paid else "is paid now, but was begun"
         when = f"over {RETRIES_S // 3_600} hours ago"
         if earlier_at > now:
             when = f"at {format_utc(int(earlier_at))}, which is in the future by this computer's clock"
+        advice = "If this command is a retry, nothing is left to do; to pay the whole table once more, add --again once"
+        if plan.answers.again:
+            advice = "Omit --again to confirm it as finished; after that, --again pays the whole table once more"
         raise Refused(
             "repeated-late",
-            f"this table {what} {when}.{' Nothing was sent now.' * plan.was_paid} If this command is a retry, nothing "
-            "is left to do; to pay the whole table once more, add --again once, and give future tables an --id",
+            f"this table {what} {when}.{' Nothing was sent now.' * plan.was_paid} {advice}. Give future tables an --id",
         )
     if plan.was_paid:
         again = "use a new --id" + " and --ignore-column id" * bool(plan.lines[0].payment.id)
@@ -262,9 +268,17 @@ async def _refuse_doubts(client: RpcClient, plan: TablePlan, currency: Currency 
     print_notes([described(*doubt) for doubt in doubts])
     if any(earlier.origin == "unfinished" for _, earlier in doubts):
         print_notes(["An unfinished table raises such doubts until --again is given together with --drop-unfinished."])
+    if plan.have_moved:
+        print_notes(["These rows have other lines than when they were listed, so --skip-doubtful was not applied."])
     plan.note_listed()
     so_far = f"{sent:,} transactions were sent before this was seen" if sent else "Nothing was sent now"
     skip = "If the earlier payments were for these rows, repeat with --skip-doubtful all, which pays only the others"
+    for earlier, _ in Counter(earlier for _, earlier in doubts).most_common(1):
+        if len(sharing := [str(line.payment.line) for line, one in doubts if one == earlier]) > 1:
+            skip = (
+                f"Lines {', '.join(sharing[:5])}{', …' * (len(sharing) > 5)} are listed with the same payment. Give "
+                "--skip-doubtful only the lines that the earlier payments were for"
+            )
     if unconfirmed := plan.in_state("unconfirmed"):
         problem = f"line {_in_order(unconfirmed)[0].payment.line} may be paid in a block that the node has pruned"
         raise Refused(
@@ -278,10 +292,10 @@ async def _refuse_doubts(client: RpcClient, plan: TablePlan, currency: Currency 
     if plan.is_stale:
         raise Refused(
             "repeated-late",
-            f"this table has no ids, and was begun over {RETRIES_S // 3_600} hours ago; {count:,} of its other "
-            f"rows may be paid too, as listed above. {so_far}. To pay the whole table once more, give it an --id. To "
-            "finish it instead, add --skip-doubtful all, and pay separately any listed row whose payment was for "
-            "something else",
+            f"this table has no ids, and was begun over {RETRIES_S // 3_600} hours ago, unless this computer's clock "
+            f"is wrong; {count:,} of its other rows may be paid too, as listed above. {so_far}. To pay the whole table "
+            "once more, give it an --id. To finish it instead, add --skip-doubtful all, and pay separately any listed "
+            "row whose payment was for something else",
         )
     repeat = "repeat the command with --again" if plan.answers.again else "add --again"
     if plan.answers.skipped:

@@ -11,12 +11,14 @@ import { logKey } from "../unfinished-tables.js";
  * @property {Record<string, string[]>} ids Those for which a payment counts, by its hash, the latest last.
  * @property {Record<string, string[]>} dismissed By a payment's hash, the ids for which it was not meant.
  * @property {Record<string, string>} kept By id, the key under which its table was last kept.
+ * @property {Record<string, string>} tables By id, the key of the first table that has had it.
+ * @property {Record<string, string>} shared By its hash, the id under which another wallet has made a payment.
  * @property {Record<string, number>} unfinished By id, the chain's height before its table was begun.
  */
 
 const keyOfLog = () => logKey(session.key.address);
 /** @type {() => Log} */
-const emptyLog = () => ({ ids: {}, dismissed: {}, kept: {}, unfinished: {} });
+const emptyLog = () => ({ ids: {}, dismissed: {}, kept: {}, tables: {}, shared: {}, unfinished: {} });
 
 /** @returns {Promise<Log>} */
 export const readLog = async () => (await cache.load(keyOfLog())) ?? emptyLog();
@@ -44,6 +46,7 @@ export function originOf(log, { hash, peer, amount }, ids, wanted) {
   const [id, dismissedFor] = [ids.at(-1) ?? "", log.dismissed[hash] ?? []];
   // That a payment was not meant for one table says nothing of another, which may be its own under changed ids.
   if (dismissedFor.some(one => wanted.includes(one))) return "dismissed";
+  if (wanted.includes(log.shared[hash])) return "foreign"; // that wallet may have skipped other rows
   // Release 0.27 stored the last payment of each amount to each account, if the user had given it an id.
   const isOwn = hash in log.ids || storage.load(`table/${session.key.address}/${peer}/${-amount}`) === hash;
   // A dropped table's payment raises its doubt only once more.

@@ -110,6 +110,7 @@ export class Past {
         value: -item.amount,
         ids,
         origin: originOf(this.log, item, ids, wanted),
+        table: this.log.tables[ids[0]],
       };
     });
   }

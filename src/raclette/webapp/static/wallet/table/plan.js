@@ -190,7 +190,9 @@ function logBegun({ parts, key, height }) {
     for (const { markedAs, paidBy, earlier } of parts) {
       log.unfinished[markedAs] ??= height;
       log.kept[markedAs] = key;
+      log.tables[markedAs] ??= key;
       if (!paidBy || earlier?.item !== paidBy) continue;
+      if (earlier.origin === "foreign" && earlier.ids[0] === markedAs) log.shared[paidBy.hash] = markedAs;
       log.ids[paidBy.hash] ??= earlier.ids;
       countFor(log, paidBy.hash, markedAs);
     }

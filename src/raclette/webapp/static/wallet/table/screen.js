@@ -127,7 +127,8 @@ async function showNext(screen, plan) {
   if (plan.parts.some(part => part.doubt)) return showDoubts(screen, plan);
   if (!(await checkMissing(plan))) return showProblems(screen, plan.parts);
   // A look at only the paid rows of an unfinished table does not finish it.
-  const keys = new Set([plan.key, ...plan.parts.flatMap(part => plan.keptUnder[part.markedAs] ?? [])]);
+  const ids = plan.parts.flatMap(part => [part.markedAs, ...(part.earlier?.ids ?? [])]);
+  const keys = new Set([plan.key, ...ids.flatMap(id => plan.keptUnder[id] ?? [])]);
   const isPart = [...keys].some(key => (storage.load(key)?.all ?? 0) > plan.parts.length);
   if (!missingParts(plan.parts).length && !isPart) await end(screen, plan);
   showPlan(screen, plan);
@@ -217,8 +218,9 @@ function doubtText({ line, name, address, value, earlier }) {
  * Return the element of a row, with its state below its amount, and a note below its message.
  * @param {Row & Partial<Part>} entry
  */
-function rowElement({ line, receiver, label, name, address, value, message, problem, paidBy }, state = "") {
+function rowElement({ line, receiver, label, name, address, value, message, problem, paidBy, earlier }, state = "") {
   const isKnown = address !== undefined;
+  const isSkipped = earlier?.item === paidBy && earlier?.value !== value;
   return row({
     picture: h("small.number", line),
     title: h("bdi", isKnown ? (name ?? address) : receiver),
@@ -230,7 +232,7 @@ function rowElement({ line, receiver, label, name, address, value, message, prob
     ],
     end: [
       value > 0n && h("b", showPrice(value)),
-      paidBy && !problem ? h("small.good", t("Paid")) : state && h("small", state),
+      paidBy && !problem ? h("small.good", isSkipped ? t("Skipped") : t("Paid")) : state && h("small", state),
     ],
   });
 }
