@@ -139,7 +139,7 @@ def prove_past(ms_per_header, validators, limit_s=600):
     """Return the seconds of a proof of 20,000 blocks, and the headers sent.
 
     Only peers called "honest…" have those blocks. Those called "empty…" answer with nothing, in the time of one header.
-    A "sprinter" sends its last thousand headers singly, just in time.
+    A "sprinter" sends its last thousand headers singly, just in time. A "quitter" sends four, singly, and then none.
     """
     true, false = long_past(b"true"), long_past(b"false")
     out, events, sent = SimpleNamespace(now=0), {}, []
@@ -150,6 +150,8 @@ def prove_past(ms_per_header, validators, limit_s=600):
         answer = serve_headers(true if peer.startswith(b"honest") else false, request)
         if peer.startswith(b"empty"):
             answer = answer._replace(items=())
+        if peer.startswith(b"quitter"):
+            answer = answer._replace(items=answer.items[: int(answer.items[0][0].number < 5)])
         pace = ms_per_header[peer]
         if peer.startswith(b"sprinter") and answer.items[0][0].number > 19_000:
             answer, pace = answer._replace(items=answer.items[:1]), 9_000
@@ -221,6 +223,18 @@ def test_liar_that_sprints_and_then_drips_does_not_outlast_the_rest_of_the_other
 @pytest.mark.parametrize("validators", [[b"honest"], [b"honest", b"liar"]])
 def test_invented_headers_do_not_end_the_overdue_attempt_of_a_validator(validators):
     assert prove_past({b"honest": 20, b"liar": 1}, validators)[0] == 400
+
+
+def test_liars_that_fail_in_turn_do_not_keep_slower_validators_from_theirs():
+    """Each liar's attempt takes 20 s, so that the honest ones are asked beside it, and lose."""
+    peers = {b"liar": 1, b"stranger": 1, b"honest 1": 2, b"honest 2": 2}
+    assert prove_past(peers, [b"liar", b"honest 1", b"honest 2"])[0] < 20 + 20 + 40 + 5
+
+
+def test_added_attempt_takes_over_from_a_main_one_that_fails():
+    peers = {b"quitter": 5_000, b"honest 1": 5, b"honest 2": 5}
+    seconds, headers = prove_past(peers, list(peers))
+    assert (seconds, headers < 1.15 * 20_000) == (110, True)
 
 
 def test_dripping_validator_lets_only_one_of_equally_slow_validators_go_on():

@@ -135,7 +135,7 @@ class _Attempt:
 class _PeerRecord:
     """What the proof remembers of a linked peer that claims the needed blocks."""
 
-    waits_since: int  # when it was last asked, or else first seen
+    waits_since: int  # its place in the queue for the main attempt: when it has last failed, or else was first seen
     doublings: int = 0  # its timeouts, up to DOUBLINGS_MAX
     rests_until: int = 0  # it gets no added attempt before this time
     # The speed of its last attempt, if that was too slow. Its rest ends once the main attempt has fallen to half of it.
@@ -174,6 +174,8 @@ class PastProof:
         self._main_from = self._added_from = 0
         # Other ids are free, so validators get at least every other main attempt.
         self._is_validator_next = True
+        # An added attempt succeeds the main one only every other time, so that liars cannot pass it among themselves.
+        self._may_take_over = False
         self._records: dict[bytes, _PeerRecord] = {}
         self._request = FIRST_REQUEST
         # The peers from which an answer is expected, for `is_owed` in `sync_handler.py`. One that timed out stays in
@@ -201,14 +203,15 @@ class PastProof:
                 record = self._records[attempt.peer]
                 record.doublings = min(record.doublings + 1, DOUBLINGS_MAX)
                 self._end(attempt)
-                faster = (one for one in self._attempts.values() if one.outpaces(attempt, now))
-                self._main = self._main or next(faster, None)
+        if self._main is None and self._may_take_over:
+            answered = (one for one in self._attempts.values() if one.length > 1)
+            self._main, self._may_take_over = max(answered, key=lambda one: one.length, default=None), False
         candidates = self._candidates(now)
         if self._main is None and candidates and self._main_from <= now:
             validators = [peer for peer in candidates if peer in self._seats()]
             peer = validators[0] if validators and self._is_validator_next else candidates[0]
             self._is_validator_next = peer not in validators
-            self._main = self._start(peer, HEADERS_MIN)
+            self._main, self._may_take_over = self._start(peer, HEADERS_MIN), True
             # Later main attempts do not postpone the added ones, since liars can end each just before that time.
             self._added_from = self._added_from or now + TIMEOUT
         if self._main is not None and self._added_from <= now:
@@ -268,6 +271,7 @@ class PastProof:
         return attempt
 
     def _end(self, attempt: _Attempt) -> None:
+        """End an attempt that has failed."""
         del self._attempts[attempt.peer]
         if (record := self._records.get(attempt.peer)) is not None:
             # A heavy liar whose attempts fail would otherwise win all draws.
@@ -316,7 +320,7 @@ class PastProof:
             seats = self._seats()
             alike = sum((one in seats) == (peer in seats) for one in self._records)
             record, took = self._records[peer], now - attempt.began
-            self._end(attempt)
+            del self._attempts[peer]  # it was merely slower, and keeps its place in the queue
             record.rests_until, record.ns_per_header = now + REST_FACTOR * alike * took, attempt.ns_per_header(now)
         self.look()
 
