@@ -135,7 +135,7 @@ class Statuses(dict):
     status = dict.get
 
 
-def prove_past(ms_per_header, validators, limit_s=600):
+def prove_past(ms_per_header, validators, limit_s=600, honest_round_trip_ms=0):
     """Return the seconds of a proof of 20,000 blocks, and the headers sent.
 
     Only peers called "honest…" have those blocks. Those called "empty…" answer with nothing, in the time of one header.
@@ -156,8 +156,9 @@ def prove_past(ms_per_header, validators, limit_s=600):
         if peer.startswith(b"sprinter") and answer.items[0][0].number > 19_000:
             answer, pace = answer._replace(items=answer.items[:1]), 9_000
         sent.append(len(answer.items))
+        ms = max(len(answer.items), 1) * pace + honest_round_trip_ms * (b"honest" in peer)
         events[peer] = (
-            out.now + max(len(answer.items), 1) * pace * MILLISECOND,
+            out.now + round(ms * MILLISECOND),
             partial(proof.answered, peer, answer),
         )
 
@@ -205,7 +206,7 @@ def test_proof_on_a_slow_line_throws_no_headers_away(are_validators):
     peers = {b"honest %d" % number: 40 for number in range(6)}
     seconds, headers = prove_past(peers, list(peers) * are_validators, limit_s=900)
     assert seconds == 800
-    assert headers - 20_000 < 20_000 / trusted_block.REST_FACTOR + len(peers) * trusted_block.PROBE_HEADERS
+    assert headers - 20_000 < 20_000 / trusted_block.REST_FACTOR + len(peers) * 128
 
 
 def test_proof_does_not_wait_for_a_dripping_peer_if_no_validator_is_known():
@@ -229,6 +230,11 @@ def test_liars_that_fail_in_turn_do_not_keep_slower_validators_from_theirs():
     """Each liar's attempt takes 20 s, so that the honest ones are asked beside it, and lose."""
     peers = {b"liar": 1, b"stranger": 1, b"honest 1": 2, b"honest 2": 2}
     assert prove_past(peers, [b"liar", b"honest 1", b"honest 2"])[0] < 20 + 20 + 40 + 5
+
+
+def test_round_trip_does_not_hide_that_a_validator_is_faster():
+    """The honest one needs 16 s and the liar 70 s, whose speed an answer of 128 headers would not double."""
+    assert prove_past({b"liar": 3.5, b"honest": 0.01}, [b"liar", b"honest"], honest_round_trip_ms=400)[0] < 30
 
 
 def test_added_attempt_takes_over_from_a_main_one_that_fails():

@@ -39,7 +39,7 @@ FORK_REQUESTS = range(FIRST_REQUEST // 2, FIRST_REQUEST)
 # between two comparisons with the same peer.
 COMPARISONS_MAX, REQUESTS_MAX, PAUSE = 4, 16, 30 * SECOND
 # The headers that phase 2 follows while a peer claims more final blocks. The node may then be catching up, and the long
-# branches of a few liars would fill its line. A peer that is ahead on a fork has the full reach in its own comparison.
+# branches of a few liars would fill its line. So any peer can hide a fork whose first certificate comes later.
 HEADERS_WHILE_BEHIND = 64
 # Hashes in a request. Each answer divides the range of the search by this.
 SAMPLES = 32

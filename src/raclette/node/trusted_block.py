@@ -49,8 +49,9 @@ TIMEOUT, TIMEOUT_PER_HEADER, DOUBLINGS_MAX = 10 * SECOND, 5 * MILLISECOND, 4
 PAUSE = SECOND
 # A request asks for as many headers as the peer has sent in ANSWER_TIME, so that a slow line does not seem silent.
 ANSWER_TIME, HEADERS_MIN = 3 * SECOND, 32
-# One more validator is asked after each TIMEOUT, at first for at most this many headers.
-PROBE_HEADERS = 128
+# One more validator is asked after each TIMEOUT, at first for the headers that the main attempt brings in PROBE_TIME,
+# since fewer would measure the round trip and not the speed. More than PROBE_HEADERS_MAX could outlast a slow line.
+PROBE_TIME, PROBE_HEADERS_MAX = SECOND, 256
 # An added attempt that is not twice as fast as the main one ends. Its peer then rests for so many times what the
 # attempt took, times the number of linked validators or other peers, so that such attempts take little of a slow line.
 REST_FACTOR = 16
@@ -115,7 +116,6 @@ class _Attempt:
     hashes: bytearray
     request: int = 0  # the id of its last request; answers to earlier ones are ignored
     asked_at: int = 0
-    count: int = 0  # the headers in its last request
     last_ns_per_header: int = 0  # in its last answer
 
     @property
@@ -223,7 +223,8 @@ class PastProof:
 
     def _add_attempts(self, main: _Attempt, now: int) -> None:
         """Ask a validator beside the main attempt; if that is overdue, also another peer, which may be a new one."""
-        seats, count = self._seats(), min(main.count, PROBE_HEADERS)
+        seats = self._seats()
+        count = min(main.length * PROBE_TIME // max(now - main.began, PROBE_TIME), PROBE_HEADERS_MAX)
         rested = [peer for peer in self._candidates(now) if self._records[peer].is_rested(main, now)]
         if validators := [peer for peer in rested if peer in seats]:
             self._start(draw_peer(self._random, validators, seats, by_seats=True), count)
@@ -282,12 +283,10 @@ class PastProof:
 
     def _request_headers(self, attempt: _Attempt, count: int) -> None:
         self._request = attempt.request = self._request + 1
-        attempt.asked_at, attempt.count = self._out.now, min(max(count, HEADERS_MIN), HEADERS_PER_REQUEST_MAX)
+        attempt.asked_at, count = self._out.now, min(max(count, HEADERS_MIN), HEADERS_PER_REQUEST_MAX)
         self.owing.add(attempt.peer)
         # The second argument lists hashes that we have. The peer sends the headers after it, towards `target`.
-        request = GetHeaders(
-            attempt.request, (bytes(attempt.hashes[-HASH_BYTES:]),), attempt.count, target=self.trusted.hash
-        )
+        request = GetHeaders(attempt.request, (bytes(attempt.hashes[-HASH_BYTES:]),), count, target=self.trusted.hash)
         self._out.transmit((attempt.peer,), Lane.BLOCKS, wire.encode_get_headers(request), "get-headers")
 
     def answered(self, peer: bytes, answer: Headers) -> None:
