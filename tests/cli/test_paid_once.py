@@ -341,14 +341,47 @@ def test_again_does_not_mix_next_month_into_an_old_table_without_ids(chain, shel
     assert balances(shell)[:5] == [2, 4, 6, 8, 10]
 
 
-def test_finished_table_is_not_paid_twice_where_a_spreadsheet_has_changed_some_ids(chain, shell):
+@pytest.mark.parametrize("first", [1, 98])
+def test_finished_table_is_not_paid_twice_once_a_spreadsheet_has_dropped_its_ids_zeros(chain, shell, first):
     def run(*ids, answer=()):
         rows = (f"{payee},1,{one}" for payee, one in zip(PAYEES, ids, strict=False))
         Path("wages.csv").write_text("\n".join(("name,amount,id", *rows)))
         return pay(shell, *answer).code
 
-    assert [run("098", "099", "100"), run(98, 99, 100, 101)] == [0, REFUSED]
-    assert (run(98, 99, 100, 101, answer=("--skip-doubtful", "all")), balances(shell)) == (0, [1, 1, 1, 1, 0, 0])
+    ids = range(first, first + 4)
+    assert [run(*(f"{one:03}" for one in ids[:3])), run(*ids)] == [0, REFUSED]
+    assert (run(*ids, answer=("--skip-doubtful", "all")), balances(shell)) == (0, [1, 1, 1, 1, 0, 0])
+
+
+@on_bank
+def test_doubt_outlasts_new_ids_for_the_renumbered_rows_above_it(chain, shell):
+    def run(*rows):
+        Path("wages.csv").write_text("\n".join(("name,amount,id", *(f"{PAYEES[at]},1,{one}" for at, one in rows))))
+        return pay(shell).code
+
+    assert [run((1, "m1")), run((0, "m1"), (1, "m2")), run((0, "new"), (1, "m2"))] == [0, REFUSED, REFUSED]
+
+
+@on_bank
+def test_added_row_belongs_to_its_table_but_dropped_months_do_not(chain, shell):
+    def run(*ids):
+        Path("wages.csv").write_text("\n".join(("name,amount,id", *(f"{PAYEES[0]},1,{one}" for one in ids))))
+        return pay(shell).code
+
+    assert [run(100), run(100, "099"), run(100, 99), run("099", 101)] == [0, 0, REFUSED, 0]
+
+
+@on_bank
+def test_lines_of_a_listing_of_another_table_hold_up_no_answer(chain, shell, monkeypatch):
+    write_table()
+    assert pay(shell).code == 0
+    let_a_month_pass(monkeypatch)
+    assert shell("send", PAYEES[0], "1").code == 0
+    Path("wages.csv").write_text(Path("wages.csv").read_text().replace(",6", ",7"))
+    assert pay(shell).code == REFUSED
+    Path("wages.csv").write_text(Path("wages.csv").read_text().replace("amount", f"amount\n0x{'31' * 20},7"))
+    assert [pay(shell, "--again", *answer).code for answer in ((), ("--skip-doubtful", "3"))] == [REFUSED, 0]
+    assert balances(shell) == [2, 4, 6, 8, 10, 13]
 
 
 @on_bank
@@ -393,6 +426,9 @@ def test_payment_that_is_listed_for_several_rows_is_pointed_out(chain, shell):
     Path("wages.csv").write_text(f"{PAYEES[0]},1.5\n{PAYEES[0]},4")
     advice = " ".join(pay(shell, "--id", "may").err.split())
     assert ("Lines 1, 2 are listed with the same payment" in advice, "--skip-doubtful all" in advice) == (True, False)
+    Path("wages.csv").write_text(f"{PAYEES[0]},4\n{PAYEES[0]},1.5")
+    assert [pay(shell, "--id", "may", "--again", "--skip-doubtful", line).code for line in "12"] == [REFUSED, 0]
+    assert balances(shell)[0] == 5
 
 
 @on_bank

@@ -46,6 +46,15 @@ def prune(world, monkeypatch):
     monkeypatch.setattr(sending, "RECENT_BLOCKS", 0)
 
 
+def test_finished_table_that_was_pruned_before_it_was_seen_final_stops_no_later_one(chain, shell, monkeypatch):
+    write_table()
+    for month in "april", "may":
+        with monkeypatch.context() as patch:
+            patch.setattr(chain.backend, "mine", lambda mine=chain.backend.mine, **_: mine())
+            assert pay(shell, "--id", month).code == 0
+        prune(chain, monkeypatch)
+
+
 def test_left_over_skip_counts_no_payment_that_was_not_listed_for_this_table(chain, shell):
     write_table()
     assert pay(shell, "--id", "june", wallet="laptop").code == 0

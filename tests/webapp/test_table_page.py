@@ -293,11 +293,13 @@ def test_look_at_the_paid_rows_under_another_id_does_not_finish_their_table(netw
     preview(payer, ROWS, "2 rows may be paid already", table_id="May")
 
 
-def test_finished_table_with_some_respelled_ids_pays_no_row_twice(payer):
-    rows = "name;amount;id\nsample-1;1;099\nsample-2;2;100"
+def test_finished_table_with_respelled_or_renumbered_ids_pays_no_row_twice(payer):
+    rows = "name;amount;id\nsample-1;1;001\nsample-2;2;002"
     preview(payer, rows, "Total 3.00")
     payer.use("Pay 3.00", "Done")
-    preview(payer, rows.replace("099", "99"), "1 row may be paid already")
+    preview(payer, rows.replace(";0", ";"), "2 rows may be paid already")
+    preview(payer, "name;amount;id\nsample-3;3;002\nsample-2;2;003", "2 rows may be paid already")
+    preview(payer, "name;amount;id\nsample-3;3;new\nsample-2;2;003", "1 row may be paid already")
 
 
 def test_next_month_is_not_mixed_into_an_old_table_without_ids(network, proxy, payer, received):

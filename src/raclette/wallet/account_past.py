@@ -26,7 +26,7 @@ from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.pruned_nodes import first_in
 from raclette.wallet.reconciliation import Origin, Paid, Row, Verdict, reconcile
 from raclette.wallet.send_records import RETRIES_S, Request, has_record_of
-from raclette.wallet.signing_log import SigningLog
+from raclette.wallet.signing_log import SigningLog, as_resaved
 
 
 class SentBefore(Exception):
@@ -59,7 +59,7 @@ class AccountPast:
         self._persons: dict[bytes, bytes] = {}
 
     async def refresh(self, ids: Container[str] = ()) -> None:
-        """Read what is new. Final rows of finished tables count as lost only under one of the `ids`."""
+        """Read what is new. `LostTransactions.refresh` explains the `ids`."""
         self.log.read()
         self.status = await status_of(self._client)
         await self.sent.refresh(self.status, self._recorded)
@@ -145,6 +145,9 @@ class AccountPast:
         """
         log, payees, wanted = self.log, {row.purpose.payee for row in rows}, {row.id for row in rows}
         payments, unchanged = [], set(rows)
+        resaved = set(map(as_resaved, wanted))
+        versions = {name for name, ids in log.table_ids.items() if not resaved.isdisjoint(ids)}
+        listed = {reference for reference, payment_id, _ in log.listed if payment_id in wanted}
         # A row is matched with its first payment, so those that have failed or are lost come last.
         for key, one in sorted(
             self.transactions.items(), key=lambda item: (not item[1].succeeded, item[0] in self.lost, item[1].age)
@@ -160,7 +163,8 @@ class AccountPast:
                     reference = f"{key}:{output}"
                     ids = (*([signed_under] if signed_under else ()), *log.adopted.get(reference, ()))
                     origin, table = self._origin(key, reference, ids, wanted), log.tables.get(ids[0], "") if ids else ""
-                    payments.append(Paid(key, output, purpose._replace(payee=payee), ids, origin, table))
+                    is_tied = table in versions or reference in listed
+                    payments.append(Paid(key, output, purpose._replace(payee=payee), ids, origin, table, is_tied))
         return payments
 
     def _origin(self, transaction_hash: str, reference: str, ids: Sequence[str], wanted: set[str]) -> Origin:

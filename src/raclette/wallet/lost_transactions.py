@@ -34,9 +34,9 @@ class LostTransactions:
         return transaction_hash in self.by_hash
 
     async def refresh(self, status: Mapping[str, Any], recorded: Mapping[str, Sent], ids: Container[str]) -> None:
-        """Find them among the `recorded` ones, and the rows that are not final, unfinished or under one of the `ids`.
+        """Find them among the `recorded` ones, and the rows of tables that are unfinished or have one of the `ids`.
 
-        Those with a final rival are logged as abandoned.
+        Other rows count while their nonce is unused, as on another branch. Those with a final rival are abandoned.
         """
         from raclette.wallet.sending import is_superseded
 
@@ -44,7 +44,9 @@ class LostTransactions:
         user_of = {used: one for one in known.values() for used in _inputs_of(one) if used is not None}
         lost, displaced, final_height = {}, set[str](), int(status["finalized"]["number"])
         for key, sent in {**recorded, **log.signed}.items():
-            is_row = key in log.rows and (key not in log.final or log.ids[key] in log.unfinished or log.ids[key] in ids)
+            is_ahead = next_nonce is not None and (sent["nonce"] or 0) >= next_nonce
+            is_open = is_ahead and key not in log.final
+            is_row = key in log.rows and (is_open or log.ids[key] in log.unfinished or log.ids[key] in ids)
             if not (is_row or key in recorded) or key in known or key in log.abandoned:
                 continue
             one = self._sent.decoded(sent)
@@ -52,7 +54,6 @@ class LostTransactions:
             indirect = (user_of[used] for used in self._inputs_of_absent_ancestors(one) if used in user_of)
             blocks = [rival.block for rival in (*rivals, *indirect) if rival.block is not None]
             is_beaten = any(block <= final_height for block in blocks)
-            is_ahead = next_nonce is not None and (sent["nonce"] or 0) >= next_nonce
             if is_beaten or (not is_ahead and await is_superseded(self._client, self._address, sent)):
                 log.append(abandoned=key)
             elif not any(self._pays_the_same(rival, one) for rival in rivals):

@@ -41,6 +41,7 @@ class Paid(NamedTuple):
     """An earlier payment: a transaction, or one of its outputs. `ids` are those that it is known to carry.
 
     `table` names the first of this wallet's tables that has had its id, which connects rows with ids of their own.
+    `is_tied` says that an earlier version of the table in question has made it, or that it was listed for that table.
     """
 
     hash: str
@@ -49,6 +50,7 @@ class Paid(NamedTuple):
     ids: tuple[str, ...]
     origin: Origin
     table: str = ""
+    is_tied: bool = False
 
     @property
     def reference(self) -> str:
@@ -89,9 +91,7 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
     begun_at = min([*shared, len(payments) if begun_at is None else begun_at])
     start = 0 if ids == "none" or shared else min([begun_at, *(carriers if ids == "table" else ())])
     unexplained = [payment for payment in reversed(payments) if payment not in explained]
-    # A spreadsheet may respell some ids of a table, such as 099, and keep the others.
-    tables = _tables_of(verdict.payment for verdict in verdicts.values())
-    trusted = {one for one in payments[:start] if one.origin == "settled" and one.table not in tables}
+    trusted = {one for one in payments[:start] if one.origin == "settled" and not one.is_tied}
     equal = _equal_suspects(unexplained, trusted)
     for at, row in enumerate(rows):
         state, carrying, _ = verdicts.get(at, Verdict("doubtful"))
@@ -104,7 +104,7 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
         listed = {verdict.payment for verdict in verdicts.values()}
         related, later, edited = related_ids(rows, listed), set(payments[begun_at:]), dict[bytes, list[Paid]]()
         newest_row = {one.purpose: one for one in payments if one.table}  # a single payment may be newer
-        copied = _tables_of(newest_row.get(row.purpose) for row in rows) if ids == "none" else set()
+        copied = {one.table for row in rows if ids == "none" and (one := newest_row.get(row.purpose))}
         for payment in unexplained:
             is_related = payment.table in copied or not related.isdisjoint(payment.ids)
             may_be_of_table = payment.origin == "unfinished" or payment in later or is_related
@@ -120,10 +120,6 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
 def related_ids(rows: Iterable[Row], matched: Iterable[Paid | None]) -> set[str]:
     """Return the rows' ids, and those of their payments: an edited table without ids has another id than before."""
     return {row.id for row in rows}.union(*(payment.ids for payment in matched if payment is not None))
-
-
-def _tables_of(payments: Iterable[Paid | None]) -> set[str]:
-    return {one.table for one in payments if one is not None and one.table}
 
 
 def _open(rows: Sequence[Row], verdicts: dict[int, Verdict]) -> Iterator[tuple[int, Row]]:

@@ -15,7 +15,7 @@ The log is the file `waiting/signed/KEY`. Each line is a JSON object with `forma
 | `skipped_lines` | with `begun`: the lines that were skipped, which tells equal rows apart |
 | `finished`, `at` | the ids of a table that was reported as paid, or was dropped, and the time of its last payment |
 | `listed` | [payment, id, wei] for the rows that were shown as doubtful or skipped; [payment, "", 0] for suspects |
-| `listed_lines` | with `listed`: the lines of those rows, by payment |
+| `listed_lines` | with `listed`: [[payment, id, wei], lines] for those rows |
 | `warned` | after a refusal: `ID` for hidden transactions, `behind ID` for the node's lag, or `displaced HASH ID` |
 | `checked` | the user has confirmed that no hidden transaction below this nonce was made under an id |
 
@@ -23,6 +23,7 @@ Release 0.27 wrote format 1 to `signed/KEY`: `hash` and `nonce`, `checked`, and 
 """
 
 import json
+import re
 from collections import Counter, defaultdict
 from contextlib import suppress
 from hashlib import sha256
@@ -36,6 +37,11 @@ from raclette.wallet.pending_transactions import Sent
 FORMAT = 2
 # This holds any payment with a message. The node is asked for larger transactions.
 RAW_BYTES_MAX = 8_192
+
+
+def as_resaved(payment_id: str) -> str:
+    """Return an id as a spreadsheet may save it, which drops a number's leading zeros."""
+    return re.sub(r"(?<= )0+(?=[0-9]+$)", "", payment_id)
 
 
 class SigningLog:
@@ -55,11 +61,12 @@ class SigningLog:
         self.dismissed = defaultdict[str, set[str]](set)  # the ids for which a payment was not meant
         self.skipped = Counter[tuple[str, str, int]]()  # with the number of such rows
         self.listed = Counter[tuple[str, str, int]]()  # likewise
-        self.listed_lines: dict[str, set[int]] = {}  # by payment, the lines for which it was last listed
+        self.listed_lines: dict[tuple[str, str, int], set[int]] = {}  # those of each question's last listing
         self.skipped_lines: dict[str, set[int]] = {}  # by a table's least id
         self.warned: set[str] = set()
         self.unfinished: dict[str, int] = {}  # by id, the height at which its table was begun
-        self.tables: dict[str, str] = {}  # by id, the least id of the first table that has had it
+        self.tables: dict[str, str] = {}  # by id, a name for the first table that has had it
+        self.table_ids: dict[str, set[str]] = {}  # by that name, its ids `as_resaved`
         self.finished: dict[str, float] = {}  # by id, in seconds since 1970
         self.checked = 0
         self.reported: set[str] = set()  # the least id of each round that release 0.27 has shown as finished
@@ -102,7 +109,9 @@ class SigningLog:
         self.final.update({key: (block, succeeded) for key, block, succeeded in entry.get("final", ())})
         for payment_id in entry.get("begun", ()):
             self.unfinished.setdefault(payment_id, entry["height"])
-            self.tables.setdefault(payment_id, entry["begun"][0])
+        if new := [one for one in entry.get("begun", ()) if one not in self.tables]:
+            self.tables |= dict.fromkeys(new, new[0])
+            self.table_ids[new[0]] = set(map(as_resaved, entry["begun"]))
         if "skipped_lines" in entry:
             self.skipped_lines[entry["begun"][0]] = set(entry["skipped_lines"])
         for payment, payment_id in entry.get("adopted", ()):
@@ -111,7 +120,7 @@ class SigningLog:
             self.dismissed[payment].add(payment_id)
         self.skipped |= Counter((payment, payment_id, wei) for payment, payment_id, wei in entry.get("skipped", ()))
         self.listed |= Counter((payment, payment_id, wei) for payment, payment_id, wei in entry.get("listed", ()))
-        self.listed_lines |= {payment: set(lines) for payment, lines in entry.get("listed_lines", {}).items()}
+        self.listed_lines |= {tuple(question): set(lines) for question, lines in entry.get("listed_lines", ())}
         if "warned" in entry:
             self.warned.add(entry["warned"])
         for payment_id in entry.get("finished", ()):

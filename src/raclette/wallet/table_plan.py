@@ -260,13 +260,8 @@ class TablePlan:
         """Apply the answers to the lines in doubt. `note_begun` logs them."""
         answers, begun_at = self.answers, self._begun_at()
         later = set(() if begun_at is None else self._payments[begun_at:])
-        unanswered = self._log.listed - Counter(self._questions("skipped"))
-        self.have_moved = answers.names_lines and any(
-            line.payment.line not in self._log.listed_lines.get(line.earlier.reference, [line.payment.line])
-            for line in self.in_state(*IN_DOUBT)
-            if line.earlier
-        )
-        replies, is_complete = list[tuple[Line, Paid]](), not self.have_moved
+        unanswered = self._log.listed - Counter(question for question, _ in self._questions("skipped"))
+        replies, is_complete = list[tuple[Line, Paid]](), True
 
         def is_bygone(payment: Paid) -> bool:
             return not self.has_ids and payment not in later and self._is_of_past_table(payment)
@@ -281,7 +276,10 @@ class TablePlan:
             was_asked = unanswered[earlier.question(row)] > 0
             unanswered[earlier.question(row)] -= 1
             may_repeat = answers.again and line.state == "doubtful" and not self.is_stale
-            if earlier.purpose.payee in unasked:
+            listed_as = self._log.listed_lines.get(earlier.question(row), ())
+            if answers.names_lines and was_asked and line.payment.line not in listed_as:
+                self.have_moved, is_complete = True, False
+            elif earlier.purpose.payee in unasked:
                 is_complete = False
             elif was_asked and (may_repeat or line.payment.line in answers.skipped):
                 replies.append((line, earlier))
@@ -318,16 +316,17 @@ class TablePlan:
 
     def note_listed(self) -> None:
         """Remember that the user has seen the doubts, so that the next command's options answer them."""
-        questions = self._questions(*IN_DOUBT, "skipped")  # equal rows share a question
-        lines = dict[str, list[int]]()
-        for line in self.in_state(*IN_DOUBT, "skipped"):
-            if line.earlier:
-                lines.setdefault(line.earlier.reference, []).append(line.payment.line)
-        self._log.append(listed=[*questions, *map(_sighting, self.suspects(*IN_DOUBT))], listed_lines=lines)
+        lines = dict[tuple[str, str, int], list[int]]()  # equal rows share a question
+        for question, line in (questions := self._questions(*IN_DOUBT, "skipped")):
+            lines.setdefault(question, []).append(line)
+        listed = [*(question for question, _ in questions), *map(_sighting, self.suspects(*IN_DOUBT))]
+        self._log.append(listed=listed, listed_lines=list(lines.items()))
 
-    def _questions(self, *states: LineState) -> list[tuple[str, str, int]]:
+    def _questions(self, *states: LineState) -> list[tuple[tuple[str, str, int], int]]:
+        """Return the question and the number of each line with one of these states."""
         pairs = zip(self.lines, self.rows, strict=True)
-        return [line.earlier.question(row) for line, row in pairs if line.earlier and line.state in states]
+        asked = ((line, row) for line, row in pairs if line.state in states)
+        return [(line.earlier.question(row), line.payment.line) for line, row in asked if line.earlier]
 
     def last_block(self) -> int:
         """Return the highest block with a payment of the table; 0 if there is none."""

@@ -273,12 +273,12 @@ async def _refuse_doubts(client: RpcClient, plan: TablePlan, currency: Currency 
     plan.note_listed()
     so_far = f"{sent:,} transactions were sent before this was seen" if sent else "Nothing was sent now"
     skip = "If the earlier payments were for these rows, repeat with --skip-doubtful all, which pays only the others"
-    for earlier, _ in Counter(earlier for _, earlier in doubts).most_common(1):
-        if len(sharing := [str(line.payment.line) for line, one in doubts if one == earlier]) > 1:
-            skip = (
-                f"Lines {', '.join(sharing[:5])}{', …' * (len(sharing) > 5)} are listed with the same payment. Give "
-                "--skip-doubtful only the lines that the earlier payments were for"
-            )
+    [(commonest, _)] = Counter(earlier for _, earlier in doubts).most_common(1)
+    if len(sharing := [str(line.payment.line) for line, one in doubts if one == commonest]) > 1:
+        skip = (
+            f"Lines {', '.join(sharing[:5])}{', …' * (len(sharing) > 5)} are listed with the same payment. Give "
+            "--skip-doubtful only the lines that the earlier payments were for"
+        )
     if unconfirmed := plan.in_state("unconfirmed"):
         problem = f"line {_in_order(unconfirmed)[0].payment.line} may be paid in a block that the node has pruned"
         raise Refused(
@@ -300,12 +300,13 @@ async def _refuse_doubts(client: RpcClient, plan: TablePlan, currency: Currency 
     repeat = "repeat the command with --again" if plan.answers.again else "add --again"
     if plan.answers.skipped:
         repeat = "replace --skip-doubtful by --again"
-    raise Refused(
-        "equal-payment",
-        f"{count:,} of the rows may be paid already, as listed above. {so_far}. {skip}. If they were for "
-        f"something else, {repeat}, which pays the listed rows too. For a mixture, give --skip-doubtful the lines that "
-        "are paid, such as 4,9-12, together with --again",
+    advice = (
+        f"{skip}. If they were for something else, {repeat}, which pays the listed rows too. For a mixture, give "
+        "--skip-doubtful the lines that are paid, such as 4,9-12, together with --again"
     )
+    if len(sharing) > 1:
+        advice = f"{skip}, such as 4,9-12. If any other listed rows remain, also give --again, which pays them"
+    raise Refused("equal-payment", f"{count:,} of the rows may be paid already, as listed above. {so_far}. {advice}")
 
 
 def _in_order(lines: Sequence[Line]) -> list[Line]:

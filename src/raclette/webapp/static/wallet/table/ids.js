@@ -21,6 +21,12 @@ export const normalId = text =>
     .trim()
     .normalize("NFC");
 
+/**
+ * Return an id as a spreadsheet may save it, which drops a number's leading zeros.
+ * @param {string} id
+ */
+export const asResaved = id => id.replace(/ 0+(\d+)$/, " $1");
+
 /** @param {string} name */
 export const rowId = name => `payment id 0 ${name}`;
 /** @param {string} name */

@@ -12,13 +12,24 @@ import { logKey } from "../unfinished-tables.js";
  * @property {Record<string, string[]>} dismissed By a payment's hash, the ids for which it was not meant.
  * @property {Record<string, string>} kept By id, the key under which its table was last kept.
  * @property {Record<string, string>} tables By id, the key of the first table that has had it.
+ * @property {Record<string, string[]>} tableIds By that key, its ids `asResaved`.
+ * @property {Record<string, string[]>} listed By a payment's hash, the ids of the rows for which it was shown, likewise.
  * @property {Record<string, string>} shared By its hash, the id under which another wallet has made a payment.
  * @property {Record<string, number>} unfinished By id, the chain's height before its table was begun.
  */
 
 const keyOfLog = () => logKey(session.key.address);
 /** @type {() => Log} */
-const emptyLog = () => ({ ids: {}, dismissed: {}, kept: {}, tables: {}, shared: {}, unfinished: {} });
+const emptyLog = () => ({
+  ids: {},
+  dismissed: {},
+  kept: {},
+  tables: {},
+  tableIds: {},
+  listed: {},
+  shared: {},
+  unfinished: {},
+});
 
 /** @returns {Promise<Log>} */
 export const readLog = async () => (await cache.load(keyOfLog())) ?? emptyLog();

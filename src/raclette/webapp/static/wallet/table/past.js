@@ -7,7 +7,7 @@ import { t } from "../../lib/texts.js";
 import { signTransaction } from "../../lib/transactions.js";
 import { personsIn, readEach, sentByFormerKeys } from "../persons.js";
 import { refresh, session } from "../session.js";
-import { markOf, oldRowId, tableId } from "./ids.js";
+import { asResaved, markOf, oldRowId, tableId } from "./ids.js";
 import { originOf, readLog } from "./log.js";
 import { grouped } from "./reconcile.js";
 
@@ -101,6 +101,9 @@ export class Past {
    * @returns {Earlier[]}
    */
   payments(wanted) {
+    const { tables, tableIds, listed } = this.log;
+    const present = new Set(wanted.map(asResaved));
+    const versions = new Set(Object.keys(tableIds).filter(key => tableIds[key].some(id => present.has(id))));
     return this.#payments.map(item => {
       const found = this.#found.get(item.hash);
       const ids = this.log.ids[item.hash] ?? (found ? [found] : []);
@@ -110,7 +113,8 @@ export class Past {
         value: -item.amount,
         ids,
         origin: originOf(this.log, item, ids, wanted),
-        table: this.log.tables[ids[0]],
+        table: tables[ids[0]],
+        isTied: versions.has(tables[ids[0]]) || listed[item.hash]?.some(id => present.has(id)),
       };
     });
   }

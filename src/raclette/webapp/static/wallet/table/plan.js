@@ -8,7 +8,7 @@ import { preparePayment } from "../pay.js";
 import { readEach } from "../persons.js";
 import { learnName, session, submit } from "../session.js";
 import { dropTable } from "../unfinished-tables.js";
-import { compareRows, markOf, Rounds, rowId, tableId } from "./ids.js";
+import { asResaved, compareRows, markOf, Rounds, rowId, tableId } from "./ids.js";
 import { keepProgress, keepRows, keyOfTable } from "./kept.js";
 import { changeLog, countFor } from "./log.js";
 import { Past } from "./past.js";
@@ -94,6 +94,7 @@ export async function planTable(table, repeatedRound) {
       ),
     );
   }
+  if (parts.some(part => part.doubt)) await logListed(parts);
   parts.sort((a, b) => a.line - b.line);
   const { height, nonce, isWhole } = past;
   const ids = parts.map(part => part.markedAs);
@@ -180,6 +181,17 @@ export function answer(part, { isPaid }) {
 }
 
 /**
+ * Log the doubts, so that a change of other rows' ids does not end them.
+ * @param {Part[]} parts
+ */
+const logListed = parts =>
+  changeLog(({ listed }) => {
+    for (const { markedAs, doubt, earlier } of parts)
+      if (doubt && earlier)
+        listed[earlier.item.hash] = [...new Set([...(listed[earlier.item.hash] ?? []), asResaved(markedAs)])];
+  });
+
+/**
  * Log the table as unfinished, with the payments that count for it and the user's answers.
  * @param {Plan} plan
  */
@@ -187,6 +199,8 @@ function logBegun({ parts, key, height }) {
   const counted = new Set(parts.flatMap(part => part.paidBy?.hash ?? []));
   const repeated = missingParts(parts).filter(part => part.earlier);
   return changeLog(log => {
+    const ids = [...new Set(parts.map(part => part.markedAs))];
+    if (ids.some(id => !(id in log.tables))) log.tableIds[key] = ids.map(asResaved);
     for (const { markedAs, paidBy, earlier } of parts) {
       log.unfinished[markedAs] ??= height;
       log.kept[markedAs] = key;

@@ -4,7 +4,7 @@
  * @typedef {"single" | "rows" | "table" | "none"} Ids
  * @typedef {"settled" | "unfinished" | "dismissed" | "foreign"} Origin
  * @typedef {{payee: string, value: bigint, id: string}} Wanted
- * @typedef {{payee: string, value: bigint, ids: string[], origin: Origin, table?: string}} Paid
+ * @typedef {{payee: string, value: bigint, ids: string[], origin: Origin, table?: string, isTied?: boolean}} Paid
  */
 /**
  * @template {Paid} P
@@ -59,8 +59,7 @@ export function reconcile(rows, payments, ids, begunAt = payments.length) {
   const shared = payments.findIndex(payment => payment.origin === "foreign" && carriesId(payment));
   const start = ids === "none" || shared >= 0 ? 0 : Math.min(begunAt, first < 0 ? begunAt : first);
   const unexplained = payments.filter(payment => !explained.has(payment));
-  const tables = tablesOf(used());
-  const trusted = new Set(payments.slice(0, start).filter(one => one.origin === "settled" && !tables.has(one.table)));
+  const trusted = new Set(payments.slice(0, start).filter(one => one.origin === "settled" && !one.isTied));
   const equal = equalSuspects(unexplained.toReversed(), trusted);
   for (const [at, row] of rows.entries()) {
     const { state, payment: carrying } = verdicts[at];
@@ -72,9 +71,9 @@ export function reconcile(rows, payments, ids, begunAt = payments.length) {
     const [listed, later] = [used(), new Set(payments.slice(shared < 0 ? begunAt : Math.min(shared, begunAt)))];
     const related = relatedIds(tableIds, listed);
     const newestRow = new Map(payments.filter(one => one.table).map(one => [purposeOf(one), one]));
-    const copied = tablesOf(ids === "none" ? rows.map(row => newestRow.get(purposeOf(row))) : []);
+    const copied = new Set(ids === "none" ? rows.flatMap(row => newestRow.get(purposeOf(row))?.table ?? []) : []);
     /** @param {P} payment */
-    const isRelated = payment => copied.has(payment.table) || payment.ids.some(id => related.has(id));
+    const isRelated = payment => copied.has(payment.table ?? "") || payment.ids.some(id => related.has(id));
     const edited = unexplained
       .filter(payment => !listed.has(payment) && payment.origin !== "dismissed")
       .filter(payment => payment.origin === "unfinished" || later.has(payment) || isRelated(payment));
@@ -91,9 +90,6 @@ export function reconcile(rows, payments, ids, begunAt = payments.length) {
  * @type {(ids: Iterable<string>, matched: Iterable<Paid | undefined>) => Set<string>}
  */
 export const relatedIds = (ids, matched) => new Set([...ids, ...[...matched].flatMap(payment => payment?.ids ?? [])]);
-
-/** @type {(payments: Iterable<Paid | undefined>) => Set<string | undefined>} */
-const tablesOf = payments => new Set([...payments].flatMap(payment => payment?.table ?? []));
 
 /** @type {<P extends Paid>(rows: Wanted[], payments: P[]) => Verdict<P>[]} */
 function matchById(rows, payments) {
