@@ -232,6 +232,12 @@ def test_liars_that_fail_in_turn_do_not_keep_slower_validators_from_theirs():
     assert prove_past(peers, [b"liar", b"honest 1", b"honest 2"])[0] < 20 + 20 + 40 + 5
 
 
+def test_silent_validator_does_not_double_the_wait_of_other_peers():
+    """Its timeouts double, and would add up to 150 s before the fourth other peer's turn."""
+    peers = {b"empty": 10**6, **{b"empty %d" % number: 1 for number in range(3)}, b"honest": 0.25}
+    assert prove_past(peers, [b"empty"])[0] < 60
+
+
 def test_round_trip_does_not_hide_that_a_validator_is_faster():
     """The honest one needs 16 s and the liar 70 s, whose speed an answer of 128 headers would not double."""
     assert prove_past({b"liar": 3.5, b"honest": 0.01}, [b"liar", b"honest"], honest_round_trip_ms=400)[0] < 30

@@ -122,6 +122,10 @@ class _Attempt:
     def length(self) -> int:
         return len(self.hashes) // HASH_BYTES
 
+    @property
+    def allowance(self) -> int:
+        return TIMEOUT + TIMEOUT_PER_HEADER * self.length
+
     def ns_per_header(self, now: int) -> int:
         """Return its average, or that of its last answer if that is more: a fast start excuses no later dripping."""
         return max((now - self.began) // self.length, self.last_ns_per_header)
@@ -228,7 +232,8 @@ class PastProof:
         rested = [peer for peer in self._candidates(now) if self._records[peer].is_rested(main, now)]
         if validators := [peer for peer in rested if peer in seats]:
             self._start(draw_peer(self._random, validators, seats, by_seats=True), count)
-        if self._overdue_from(main) <= now and (others := [peer for peer in rested if peer not in seats]):
+        # A peer's doublings lengthen its own attempt, but keep no other waiting.
+        if main.began + main.allowance <= now and (others := [peer for peer in rested if peer not in seats]):
             self._start(others[0], count)
 
     def _candidates(self, now: int) -> list[bytes]:
@@ -263,8 +268,7 @@ class PastProof:
         return attempt is main or all(attempt.length > one.length or attempt.outpaces(one, now) for one in rivals)
 
     def _overdue_from(self, attempt: _Attempt) -> int:
-        timeout = TIMEOUT + TIMEOUT_PER_HEADER * attempt.length
-        return attempt.began + (timeout << self._records[attempt.peer].doublings)
+        return attempt.began + (attempt.allowance << self._records[attempt.peer].doublings)
 
     def _start(self, peer: bytes, count: int) -> _Attempt:
         attempt = self._attempts[peer] = _Attempt(peer, self._out.now, bytearray(self._base.hash))
