@@ -24,9 +24,9 @@ from raclette.wallet.lost_transactions import LostTransactions
 from raclette.wallet.payment_ids import MarkSearch, is_round, name_in
 from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.pruned_nodes import first_in
-from raclette.wallet.reconciliation import Origin, Paid, Row, Verdict, reconcile
+from raclette.wallet.reconciliation import Origin, Paid, Row, Verdict, as_resaved, reconcile
 from raclette.wallet.send_records import RETRIES_S, Request, has_record_of
-from raclette.wallet.signing_log import SigningLog, as_resaved
+from raclette.wallet.signing_log import SigningLog
 
 
 class SentBefore(Exception):

@@ -4,6 +4,7 @@ A single payment is a table of one row. Payees are *persons*: the address that a
 The page's `wallet/table/reconcile.js` decides alike, and both run `tests/wallet/reconciliation_cases.json`.
 """
 
+import re
 from collections import defaultdict, deque
 from collections.abc import Container, Iterable, Iterator, Sequence
 from typing import Literal, NamedTuple
@@ -95,18 +96,24 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
     equal = _equal_suspects(unexplained, trusted)
     for at, row in enumerate(rows):
         state, carrying, _ = verdicts.get(at, Verdict("doubtful"))
-        # If a row's id has paid another person, the rows may have been renumbered.
-        is_moved = ids == "rows" and carrying is not None and carrying.purpose.payee != row.purpose.payee
-        if equal[row.purpose] and (carrying is None or is_moved):
-            verdicts[at] = Verdict(state, equal[row.purpose].popleft())
+        if not (candidates := equal[row.purpose]):
+            continue
+        # The rows may have been renumbered if an id has paid another person, or the table has an equal payment.
+        if carrying is None or (
+            state == "taken"
+            and ids == "rows"
+            and (candidates[0].is_tied or carrying.purpose.payee != row.purpose.payee)
+        ):
+            verdicts[at] = Verdict(state, candidates.popleft())
     if ids != "single":
         # An amount may have been edited after it was paid. Any of that person's open rows can be the edited one.
         listed = {verdict.payment for verdict in verdicts.values()}
-        related, later, edited = related_ids(rows, listed), set(payments[begun_at:]), dict[bytes, list[Paid]]()
+        related = set(map(as_resaved, related_ids(rows, listed)))
+        later, edited = set(payments[begun_at:]), dict[bytes, list[Paid]]()
         newest_row = {one.purpose: one for one in payments if one.table}  # a single payment may be newer
         copied = {one.table for row in rows if ids == "none" and (one := newest_row.get(row.purpose))}
         for payment in unexplained:
-            is_related = payment.table in copied or not related.isdisjoint(payment.ids)
+            is_related = payment.table in copied or not related.isdisjoint(map(as_resaved, payment.ids))
             may_be_of_table = payment.origin == "unfinished" or payment in later or is_related
             if may_be_of_table and payment not in listed and payment.origin != "dismissed":
                 edited.setdefault(payment.purpose.payee, []).append(payment)
@@ -120,6 +127,11 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
 def related_ids(rows: Iterable[Row], matched: Iterable[Paid | None]) -> set[str]:
     """Return the rows' ids, and those of their payments: an edited table without ids has another id than before."""
     return {row.id for row in rows}.union(*(payment.ids for payment in matched if payment is not None))
+
+
+def as_resaved(payment_id: str) -> str:
+    """Return an id as a spreadsheet may save it, which drops a number's leading zeros."""
+    return re.sub(r"(?<![^ ])0+(?=[0-9]+$)", "", payment_id)
 
 
 def _open(rows: Sequence[Row], verdicts: dict[int, Verdict]) -> Iterator[tuple[int, Row]]:
@@ -142,12 +154,12 @@ def _match_by_id(rows: Sequence[Row], payments: Sequence[Paid]) -> dict[int, Ver
 def _equal_suspects(newest_first: Sequence[Paid], trusted: Container[Paid]) -> defaultdict[Purpose, deque[Paid]]:
     """Return the payments that may have been meant for an equal row, newest first.
 
-    A trusted or dismissed payment also clears the older ones, about which the user has decided before.
+    A trusted or dismissed payment also clears the older ones, unless they may be of this very table.
     """
     suspects, cleared = defaultdict[Purpose, deque[Paid]](deque), set[Purpose]()
     for payment in newest_first:
         if payment.origin == "dismissed" or payment in trusted:
             cleared.add(payment.purpose)
-        elif payment.origin == "unfinished" or payment.purpose not in cleared:
+        elif payment.origin == "unfinished" or payment.is_tied or payment.purpose not in cleared:
             suspects[payment.purpose].append(payment)
     return suspects

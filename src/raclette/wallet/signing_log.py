@@ -23,7 +23,6 @@ Release 0.27 wrote format 1 to `signed/KEY`: `hash` and `nonce`, `checked`, and 
 """
 
 import json
-import re
 from collections import Counter, defaultdict
 from contextlib import suppress
 from hashlib import sha256
@@ -33,15 +32,11 @@ from typing import Any
 from raclette.store.files import make_folder, private
 from raclette.system.files import sync_file, sync_folder
 from raclette.wallet.pending_transactions import Sent
+from raclette.wallet.reconciliation import as_resaved
 
 FORMAT = 2
 # This holds any payment with a message. The node is asked for larger transactions.
 RAW_BYTES_MAX = 8_192
-
-
-def as_resaved(payment_id: str) -> str:
-    """Return an id as a spreadsheet may save it, which drops a number's leading zeros."""
-    return re.sub(r"(?<= )0+(?=[0-9]+$)", "", payment_id)
 
 
 class SigningLog:

@@ -25,7 +25,7 @@ export const normalId = text =>
  * Return an id as a spreadsheet may save it, which drops a number's leading zeros.
  * @param {string} id
  */
-export const asResaved = id => id.replace(/ 0+(\d+)$/, " $1");
+export const asResaved = id => id.replace(/(^| )0+(\d+)$/, "$1$2");
 
 /** @param {string} name */
 export const rowId = name => `payment id 0 ${name}`;

@@ -1,4 +1,5 @@
 // The decision whether a row was paid. It equals `wallet/reconciliation.py`, which explains the terms.
+import { asResaved } from "./ids.js";
 
 /**
  * @typedef {"single" | "rows" | "table" | "none"} Ids
@@ -63,17 +64,18 @@ export function reconcile(rows, payments, ids, begunAt = payments.length) {
   const equal = equalSuspects(unexplained.toReversed(), trusted);
   for (const [at, row] of rows.entries()) {
     const { state, payment: carrying } = verdicts[at];
-    const isMoved = ids === "rows" && carrying?.payee !== row.payee;
-    const payment = !carrying || isMoved ? equal.get(purposeOf(row))?.shift() : undefined;
+    const candidates = equal.get(purposeOf(row)) ?? [];
+    const isMoved = state === "taken" && ids === "rows" && (candidates[0]?.isTied || carrying?.payee !== row.payee);
+    const payment = !carrying || isMoved ? candidates.shift() : undefined;
     if (payment) verdicts[at] = { state: carrying ? state : "doubtful", payment };
   }
   if (ids !== "single") {
     const [listed, later] = [used(), new Set(payments.slice(shared < 0 ? begunAt : Math.min(shared, begunAt)))];
-    const related = relatedIds(tableIds, listed);
+    const related = new Set([...relatedIds(tableIds, listed)].map(asResaved));
     const newestRow = new Map(payments.filter(one => one.table).map(one => [purposeOf(one), one]));
     const copied = new Set(ids === "none" ? rows.flatMap(row => newestRow.get(purposeOf(row))?.table ?? []) : []);
     /** @param {P} payment */
-    const isRelated = payment => copied.has(payment.table ?? "") || payment.ids.some(id => related.has(id));
+    const isRelated = payment => copied.has(payment.table ?? "") || payment.ids.some(id => related.has(asResaved(id)));
     const edited = unexplained
       .filter(payment => !listed.has(payment) && payment.origin !== "dismissed")
       .filter(payment => payment.origin === "unfinished" || later.has(payment) || isRelated(payment));
@@ -109,7 +111,7 @@ function equalSuspects(newestFirst, trusted) {
   const cleared = new Set();
   const found = newestFirst.filter(payment => {
     if (payment.origin !== "dismissed" && !trusted.has(payment))
-      return payment.origin === "unfinished" || !cleared.has(purposeOf(payment));
+      return payment.origin === "unfinished" || payment.isTied || !cleared.has(purposeOf(payment));
     cleared.add(purposeOf(payment));
     return false;
   });
