@@ -238,9 +238,11 @@ def test_silent_validator_does_not_double_the_wait_of_other_peers():
     assert prove_past(peers, [b"empty"])[0] < 60
 
 
-def test_round_trip_does_not_hide_that_a_validator_is_faster():
-    """The honest one needs 16 s and the liar 70 s, whose speed an answer of 128 headers would not double."""
-    assert prove_past({b"liar": 3.5, b"honest": 0.01}, [b"liar", b"honest"], honest_round_trip_ms=400)[0] < 30
+@pytest.mark.parametrize(("liar_ms", "round_trip_ms"), [(3.5, 400), (30, 600)])
+def test_round_trip_does_not_hide_that_a_validator_is_faster(liar_ms, round_trip_ms):
+    """The honest one needs at most 25 s, and the liar at least 70 s."""
+    peers = {b"liar": liar_ms, b"honest": 0.01}
+    assert prove_past(peers, list(peers), honest_round_trip_ms=round_trip_ms)[0] < 10 + 25
 
 
 def test_added_attempt_takes_over_from_a_main_one_that_fails():

@@ -49,12 +49,12 @@ TIMEOUT, TIMEOUT_PER_HEADER, DOUBLINGS_MAX = 10 * SECOND, 5 * MILLISECOND, 4
 PAUSE = SECOND
 # A request asks for as many headers as the peer has sent in ANSWER_TIME, so that a slow line does not seem silent.
 ANSWER_TIME, HEADERS_MIN = 3 * SECOND, 32
-# One more validator is asked after each TIMEOUT, at first for the headers that the main attempt brings in PROBE_TIME,
+# One more validator is asked after each TIMEOUT, at first for the headers that the main attempt brings in ANSWER_TIME,
 # since fewer would measure the round trip and not the speed. More than PROBE_HEADERS_MAX could outlast a slow line.
-PROBE_TIME, PROBE_HEADERS_MAX = SECOND, 256
+PROBE_HEADERS_MAX = 256
 # An added attempt that is not twice as fast as the main one ends. Its peer then rests for so many times what the
 # attempt took, times the number of linked validators or other peers, so that such attempts take little of a slow line.
-REST_FACTOR = 16
+REST_FACTOR = 24
 
 
 class TrustedBlock(NamedTuple):
@@ -228,7 +228,7 @@ class PastProof:
     def _add_attempts(self, main: _Attempt, now: int) -> None:
         """Ask a validator beside the main attempt; if that is overdue, also another peer, which may be a new one."""
         seats = self._seats()
-        count = min(main.length * PROBE_TIME // max(now - main.began, PROBE_TIME), PROBE_HEADERS_MAX)
+        count = min(main.length * ANSWER_TIME // max(now - main.began, ANSWER_TIME), PROBE_HEADERS_MAX)
         rested = [peer for peer in self._candidates(now) if self._records[peer].is_rested(main, now)]
         if validators := [peer for peer in rested if peer in seats]:
             self._start(draw_peer(self._random, validators, seats, by_seats=True), count)
