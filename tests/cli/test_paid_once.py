@@ -431,6 +431,16 @@ def test_payment_that_is_listed_for_several_rows_is_pointed_out(chain, shell):
     assert balances(shell)[0] == 5
 
 
+def test_equal_rows_are_all_listed_and_a_payment_skips_only_one(chain, shell):
+    Path("wages.csv").write_text(f"{PAYEES[0]},1")
+    assert pay(shell).code == 0
+    Path("wages.csv").write_text(f"{PAYEES[0]},1\n" * 2)
+    assert [row["state"] for row in pay(shell, "--json").json] == ["doubtful"] * 2
+    answers = ("all",), ("1-2", "--again"), ("2", "--again")
+    assert [pay(shell, "--skip-doubtful", *answer).code for answer in answers] == [REFUSED, REFUSED, 0]
+    assert (pay(shell).code, balances(shell)[0]) == (0, 2)
+
+
 @on_bank
 def test_look_at_a_shared_table_forgets_no_skip_of_the_other_wallet(chain, shell):
     assert shell("send", PAYEES[5], "6").code == 0
@@ -451,7 +461,7 @@ def test_again_that_is_left_over_from_an_interrupted_command_pays_no_unlisted_ro
     with killed_at(monkeypatch, SigningLog, "note_signed", 3):
         assert pay(shell, "--id", "may", "--again").code == 137
     assert (pay(shell, "--id", "May", "--again").code, balances(shell)) == (REFUSED, [1, 2, 0, 0, 0, 0])
-    assert "which nothing has paid" in pay(shell, "--id", "May", "--skip-doubtful", "2-4").err
+    assert "omit both" in " ".join(pay(shell, "--id", "May", "--skip-doubtful", "2-4").err.split())
     assert pay(shell, "--id", "May", "--skip-doubtful", "2", "--again").code == 0
     assert balances(shell) == [1, 4, 3, 4, 5, 6]
 

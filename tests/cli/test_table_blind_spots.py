@@ -55,6 +55,17 @@ def test_finished_table_that_was_pruned_before_it_was_seen_final_stops_no_later_
         prune(chain, monkeypatch)
 
 
+def test_table_that_was_pruned_before_it_was_seen_final_raises_doubts_when_extended(chain, shell, monkeypatch):
+    Path("wages.csv").write_text(f"{PAYEES[0]},1")
+    with monkeypatch.context() as patch:
+        patch.setattr(chain.backend, "mine", lambda mine=chain.backend.mine, **_: mine())
+        assert pay(shell).code == 0
+    prune(chain, monkeypatch)
+    write_table()
+    assert "perhaps in a block that this node has pruned" in " ".join(pay(shell).err.split())
+    assert ([pay(shell, *answer).code for answer in (SKIP, ())], balances(shell)) == ([0, 0], [1, 2, 3, 4, 5, 6])
+
+
 def test_left_over_skip_counts_no_payment_that_was_not_listed_for_this_table(chain, shell):
     write_table()
     assert pay(shell, "--id", "june", wallet="laptop").code == 0
@@ -182,6 +193,16 @@ def test_old_keys_log_tells_that_an_edited_row_is_paid(recovered):
     Wallet(Path("office")).keep("new", recovered.keys[PAYER], PASSPHRASE)
     recovered.wages[0].coins = 3
     assert recovered.run("--from", "new").json[0]["state"] == "doubtful"
+
+
+def test_old_keys_log_connects_the_rows_of_a_table_without_ids(recovered):
+    Wallet(Path("office")).keep("new", recovered.keys[PAYER], PASSPHRASE)
+    recovered.ids, recovered.wages = "none", [Wage("bo", 1, 2), Wage("cem", 1, 3)]
+    assert recovered.run("--from", "new").code == 0
+    recovered.replace_key(PAYER)
+    Wallet(Path("office")).keep("newer", recovered.keys[PAYER], PASSPHRASE)
+    recovered.wages[0].coins = 3
+    assert [row["state"] for row in recovered.run("--from", "newer").json] == ["doubtful"] * 2
 
 
 def test_old_keys_unfinished_table_raises_a_doubt_under_any_id(recovered):

@@ -161,7 +161,8 @@ class Treasurer:
             assert all(re.search(rf"line {row['line']}, .*{row['hash']}", done.err) for row in doubts)
             # A table without ids stays last month's until that is finished.
             is_last_months = any(row["hash"] in self.signed_before for row in rows if row not in doubts)
-            paid = [str(row["line"]) for row in doubts if is_last_months or self.is_meant(row, doubts, done.err)]
+            meant = [row for row in doubts if is_last_months or self.is_meant(row, doubts, done.err)]
+            paid = [str(row["line"]) for row in meant if not self.is_surplus(row, rows, done.err)]
             return ("--skip-doubtful", ",".join(paid)) * bool(paid) + ("--again",) * (len(paid) < len(doubts))
         if rows and all(row["hash"] in self.signed_before for row in rows):
             return ("--again",) if "add --again" in done.err else ()
@@ -176,6 +177,18 @@ class Treasurer:
         further = shown - Counter(one["hash"] for one in doubts if one["to"] == row["to"])
         may_be_edited = {row["hash"], *further, *(shown if self.has_edited_paid else ())}
         return bool(may_be_edited - self.signed_before)
+
+    def is_surplus(self, row, rows, listing):
+        """Return whether only equal payments are listed for the person, and the rows above have used up this row's."""
+        lines = [one["line"] for one in rows if one["to"] == row["to"] and one["state"] in ("doubtful", "id taken")]
+        amounts = re.findall(rf"line (?:{'|'.join(map(str, lines))}), (.*?) to .*: (.*) was already", listing)
+        if row["state"] != "doubtful" or len(amounts) > len(lines) or any(due != paid for due, paid in amounts):
+            return False
+        alike = [one for one in rows if all(one[key] == row[key] for key in ("hash", "to", "amount"))]
+        before = [one for one in alike if one["state"] not in ("doubtful", "id taken") or one["line"] < row["line"]]
+        outputs = described(sent := self.signed[row["hash"]], fields_of(sent, CHAIN_ID)).purposes
+        person = self.person_of[bytes.fromhex(row["to"][2:])]
+        return len(before) >= sum((self.person_of[to], str(wei)) == (person, row["amount"]) for to, wei, _ in outputs)
 
     def left_over(self):
         """Return options from the shell's history, which answer no question of this month."""

@@ -302,6 +302,18 @@ def test_finished_table_with_respelled_or_renumbered_ids_pays_no_row_twice(payer
     preview(payer, "name;amount;id\nsample-3;3;new\nsample-2;2;003", "1 row may be paid already")
 
 
+def test_equal_rows_are_all_listed_and_a_payment_skips_only_one(network, payer, received):
+    network.run("send", "sample-1", "1")
+    preview(payer, "sample-1;1\nsample-1;1", "2 rows may be paid already")
+    payer.use(SKIP_THEM, "Skip only one of them")
+    payer.ask("document.querySelector('.choice input').click()")
+    payer.use(SKIP_THEM, "1 row may be paid already")
+    payer.use(SKIP_THEM, "Skip only one of them")
+    payer.use(PAY_THEM, "Still to pay 1.00")
+    payer.use("Pay 1.00", "Done")
+    assert received() == [200, 0, 0]
+
+
 def test_next_month_is_not_mixed_into_an_old_table_without_ids(network, proxy, payer, received):
     interrupt(network, proxy, payer, received)
     network.run("send", "sample-2", "2")

@@ -56,6 +56,7 @@ class AccountPast:
         self._of_former_keys: dict[str, Earlier] | None = None  # None until they are read
         self._former_gap = ""
         self._left_open: set[str] = set()  # the rows of tables that an earlier key has not finished
+        self._former_tables: dict[str, str] = {}  # by hash, the tables of the earlier keys' rows
         self._persons: dict[bytes, bytes] = {}
 
     async def refresh(self, ids: Container[str] = ()) -> None:
@@ -66,7 +67,7 @@ class AccountPast:
         await self.lost.refresh(self.status, self._recorded, ids)
         if TREASURY in self.status.get("capabilities", ()):
             await self._follow_recoveries()
-        self.transactions = (self._of_former_keys or {}) | self.sent.known | self.lost.by_hash
+        self.transactions = (self._of_former_keys or {}) | self.lost.pruned | self.sent.known | self.lost.by_hash
 
     async def _follow_recoveries(self) -> None:
         from raclette.wallet.treasury import claimed_by, present_addresses
@@ -89,8 +90,9 @@ class AccountPast:
                 self.found |= {key: one for key, one in log.ids.items() if not is_round(name_in(one))}
                 self._of_former_keys |= {key: one for key, one in sent.known.items() if one.block is not None}
                 self._left_open |= {key for key in log.rows if log.ids[key] in log.unfinished}
+                self._former_tables |= {key: log.tables.get(log.ids[key], "") for key in log.rows}
                 self._former_gap = self._former_gap or sent.gap
-        sent_all = (*self._of_former_keys.values(), *self.sent.known.values(), *self.lost.by_hash.values())
+        sent_all = (self._of_former_keys | self.lost.pruned | self.sent.known | self.lost.by_hash).values()
         payees = {purpose.payee for one in sent_all for purpose in one.purposes} - {b""}
         self._persons |= await present_addresses(self._client, payees - self._persons.keys())
 
@@ -162,7 +164,8 @@ class AccountPast:
                 if payee in payees or signed_under in wanted:
                     reference = f"{key}:{output}"
                     ids = (*([signed_under] if signed_under else ()), *log.adopted.get(reference, ()))
-                    origin, table = self._origin(key, reference, ids, wanted), log.tables.get(ids[0], "") if ids else ""
+                    origin = self._origin(key, reference, ids, wanted)
+                    table = self._former_tables.get(key) or (log.tables.get(ids[0], "") if ids else "")
                     is_tied = table in versions or reference in listed
                     payments.append(Paid(key, output, purpose._replace(payee=payee), ids, origin, table, is_tied))
         return payments
@@ -183,10 +186,10 @@ class AccountPast:
 
     def place_of(self, transaction_hash: str) -> str:
         """Describe where a transaction is, to follow the word "is"."""
-        if (block := self.transactions[transaction_hash].block) is not None:
-            return f"in block {block:,}"
         if transaction_hash in self.lost.unconfirmed:
             return "perhaps in a block that this node has pruned"
+        if (block := self.transactions[transaction_hash].block) is not None:
+            return f"in block {block:,}"
         return "signed, but unknown to this node" if transaction_hash in self.lost else "pending"
 
     async def is_recent(self, block: int) -> bool:
@@ -225,8 +228,8 @@ class AccountPast:
             is_unseen = payment.hash in (self._of_former_keys or ()) and payment.question(row) not in self.log.listed
             if not again or is_unseen:
                 self.log.append(listed=[payment.question(row)])
-                is_own = payment.origin == "unfinished"
-                origin = "for an unfinished table" if is_own else "and this wallet has no record of it"
+                own = {"unfinished": "for an unfinished table", "settled": "from this wallet"}
+                origin = own.get(payment.origin, "and this wallet has no record of it")
                 raise Refused(
                     "equal-payment",
                     f"the account has already sent an equal transaction, {where}, {origin}. Nothing was sent now. "

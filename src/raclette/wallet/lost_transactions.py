@@ -27,7 +27,9 @@ class LostTransactions:
         self.by_hash: dict[str, Earlier] = {}
         self.replaceable: set[str] = set()  # the next transaction can be their rival
         self.displaced: set[str] = set()  # a block that is not final has a rival
-        self.unconfirmed: set[str] = set()  # they may be in a pruned block
+        # The rows of other, finished tables whose blocks were pruned before the wallet saw them final; as of block 0.
+        self.pruned: dict[str, Earlier] = {}
+        self.unconfirmed: set[str] = set()  # they may be in a pruned block; the `pruned` ones are among them
         self.refused: set[str] = set()  # the node does not take them, though they have no rival; the caller adds them
 
     def __contains__(self, transaction_hash: str) -> bool:
@@ -62,7 +64,10 @@ class LostTransactions:
                     displaced.add(key)
         log.read()
         self.by_hash, self.displaced, self.refused = lost, displaced, self.refused & lost.keys()
-        self.unconfirmed = await self.maybe_pruned(status, lost)
+        others = log.rows - known.keys() - log.abandoned - lost.keys() if first_in(status) else ()
+        absent = {key: self._sent.decoded(log.signed[key]) for key in others}
+        self.unconfirmed = await self.maybe_pruned(status, lost | absent)
+        self.pruned = {key: absent[key]._replace(block=0) for key in sorted(self.unconfirmed - lost.keys())}
         # One transaction rules out only those of one nonce or first coin. The rows of the `ids` come first.
         candidates = {key for key in lost if log.ids.get(key) in ids} or set(lost)
         if len({_inputs_of(lost[key])[0] for key in candidates}) > 1:

@@ -84,6 +84,9 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
     if ids in ("single", "rows"):
         carrier = {one: payment for payment in reversed(payments) for one in payment.ids}
         verdicts |= {at: Verdict("taken", carrier[row.id]) for at, row in _open(rows, verdicts) if row.id in carrier}
+    if ids == "rows":
+        verdicts |= _match_resaved(_open(rows, verdicts), [one for one in payments if one not in explained])
+        explained |= {verdict.payment for verdict in verdicts.values() if verdict.state == "doubtful"}
     # A new id says that the rows differ from the settled payments before it. Later ones may have continued the table.
     table_ids = {row.id for row in rows}
     carriers = [at for at, payment in enumerate(payments) if not table_ids.isdisjoint(payment.ids)]
@@ -94,6 +97,7 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
     unexplained = [payment for payment in reversed(payments) if payment not in explained]
     trusted = {one for one in payments[:start] if one.origin == "settled" and not one.is_tied}
     equal = _equal_suspects(unexplained, trusted)
+    newest_equal = {purpose: candidates[0] for purpose, candidates in equal.items()}
     for at, row in enumerate(rows):
         state, carrying, _ = verdicts.get(at, Verdict("doubtful"))
         if not (candidates := equal[row.purpose]):
@@ -107,13 +111,13 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
             verdicts[at] = Verdict(state, candidates.popleft())
     if ids != "single":
         # An amount may have been edited after it was paid. Any of that person's open rows can be the edited one.
-        listed = {verdict.payment for verdict in verdicts.values()}
-        related = set(map(as_resaved, related_ids(rows, listed)))
+        listed = {one for at, (_, one, _) in verdicts.items() if one and one.purpose.payee == rows[at].purpose.payee}
+        related = related_ids(rows, listed)
         later, edited = set(payments[begun_at:]), dict[bytes, list[Paid]]()
         newest_row = {one.purpose: one for one in payments if one.table}  # a single payment may be newer
         copied = {one.table for row in rows if ids == "none" and (one := newest_row.get(row.purpose))}
         for payment in unexplained:
-            is_related = payment.table in copied or not related.isdisjoint(map(as_resaved, payment.ids))
+            is_related = payment.table in copied or not related.isdisjoint(payment.ids)
             may_be_of_table = payment.origin == "unfinished" or payment in later or is_related
             if may_be_of_table and payment not in listed and payment.origin != "dismissed":
                 edited.setdefault(payment.purpose.payee, []).append(payment)
@@ -121,6 +125,9 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
             if suspects := edited.get(row.purpose.payee):
                 verdict = verdicts.get(at, Verdict("doubtful", suspects[0]))
                 verdicts[at] = verdict._replace(suspects=suspects) if verdict.state == "doubtful" else verdict
+    # Only the user knows which of a person's equal rows a payment was for.
+    shared_by = ((at, newest_equal.get(row.purpose)) for at, row in _open(rows, verdicts))
+    verdicts |= {at: Verdict("doubtful", payment) for at, payment in shared_by if payment}
     return [verdicts.get(at, Verdict("unpaid")) for at in range(len(rows))]
 
 
@@ -149,6 +156,14 @@ def _match_by_id(rows: Sequence[Row], payments: Sequence[Paid]) -> dict[int, Ver
         if positions := next(filter(None, waiting), None):
             verdicts[positions.popleft()] = Verdict("paid", payment)
     return verdicts
+
+
+def _match_resaved(rows: Iterable[tuple[int, Row]], payments: Sequence[Paid]) -> dict[int, Verdict]:
+    """Return the rows whose person has been paid under their id with other leading zeros, as doubtful."""
+    undecided = (one for one in payments if one.origin != "dismissed")
+    carrier = {(one.purpose.payee, as_resaved(name)): one for one in undecided for name in one.ids}
+    found = ((at, carrier.get((row.purpose.payee, as_resaved(row.id)))) for at, row in rows)
+    return {at: Verdict("doubtful", payment) for at, payment in found if payment}
 
 
 def _equal_suspects(newest_first: Sequence[Paid], trusted: Container[Paid]) -> defaultdict[Purpose, deque[Paid]]:

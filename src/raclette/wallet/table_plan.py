@@ -50,6 +50,11 @@ def _sighting(payment: Paid) -> tuple[str, str, int]:
     return payment.reference, "", 0
 
 
+def _rests_on(line: Line, payment: Paid) -> bool:
+    """Return whether an equal payment is the only reason to doubt a line."""
+    return line.state == "doubtful" and not line.suspects and payment.purpose.wei == line.payment.wei
+
+
 class TablePlan:
     """What one account has paid of a table. Call `make` first, and `note_reported` once the user has seen it paid."""
 
@@ -287,6 +292,9 @@ class TablePlan:
                 self._repeat(line, earlier)
             else:
                 is_complete = False
+        # An equal payment has paid at most one row. A stale table has no other answer, and its rest is paid separately.
+        skips = (one for line, one in replies if line.payment.line in answers.skipped and _rests_on(line, one))
+        is_complete = is_complete and (self.is_stale or max(Counter(skips).values(), default=0) <= 1)
         # Otherwise all these lines are listed again, since the next command's options reach them again.
         for line, earlier in replies if is_complete else ():
             if line.payment.line in answers.skipped:

@@ -116,8 +116,8 @@ def _lines_in(option: str, last_line: int) -> Container[int]:
 
 def _refuse_skipping_unpaid(plan: TablePlan, skipped: Container[int]) -> None:
     if unpaid := [line.payment.line for line in plan.in_state("not paid") if line.payment.line in skipped]:
-        problem = f"--skip-doubtful names line {min(unpaid)}, which nothing has paid"
-        raise ConfigError(f"{problem}. Nothing was sent; repeat the command without that option to see the doubts")
+        problem = f"--skip-doubtful names line {min(unpaid)}, which is not in doubt"
+        raise ConfigError(f"{problem}. Nothing was sent; to see the doubts, omit both --skip-doubtful and --again")
 
 
 async def _resolve(
@@ -295,7 +295,7 @@ async def _refuse_doubts(client: RpcClient, plan: TablePlan, currency: Currency 
             f"this table has no ids, and was begun over {RETRIES_S // 3_600} hours ago, unless this computer's clock "
             f"is wrong; {count:,} of its other rows may be paid too, as listed above. {so_far}. To pay the whole table "
             "once more, give it an --id. To finish it instead, add --skip-doubtful all, and pay separately any listed "
-            "row whose payment was for something else",
+            "row that the earlier payments were not for",
         )
     repeat = "repeat the command with --again" if plan.answers.again else "add --again"
     if plan.answers.skipped:
@@ -319,7 +319,9 @@ def _counts(plan: TablePlan) -> str:
 
 
 def _block_of(plan: TablePlan, line: Line) -> int | None:
-    return None if line.earlier is None or line.state == "not paid" else plan.past.transactions[line.earlier.hash].block
+    if line.earlier is None or line.state == "not paid" or line.earlier.hash in plan.past.lost.pruned:
+        return None
+    return plan.past.transactions[line.earlier.hash].block
 
 
 def _print_rows(plan: TablePlan, currency: Currency | None) -> None:

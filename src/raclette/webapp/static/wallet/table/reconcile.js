@@ -39,7 +39,6 @@ const purposeOf = ({ payee, value }) => `${payee} ${value}`;
  */
 export function reconcile(rows, payments, ids, begunAt = payments.length) {
   const verdicts = matchById(rows, payments);
-  const used = () => new Set(verdicts.map(verdict => verdict.payment));
   /** @type {(state: Verdict<P>["state"], paymentFor: (row: Wanted) => P | undefined) => void} */
   function judgeOpenRows(state, paymentFor) {
     for (const [at, row] of rows.entries()) {
@@ -48,10 +47,16 @@ export function reconcile(rows, payments, ids, begunAt = payments.length) {
     }
   }
 
-  const explained = used();
+  const explained = new Set(verdicts.map(verdict => verdict.payment));
   if (ids === "single" || ids === "rows") {
     const carriers = new Map(payments.toReversed().flatMap(payment => payment.ids.map(id => [id, payment])));
     judgeOpenRows("taken", row => carriers.get(row.id));
+  }
+  if (ids === "rows") {
+    const undecided = payments.filter(one => !explained.has(one) && one.origin !== "dismissed");
+    const carriers = new Map(undecided.flatMap(one => one.ids.map(id => [`${one.payee} ${asResaved(id)}`, one])));
+    judgeOpenRows("doubtful", row => carriers.get(`${row.payee} ${asResaved(row.id)}`));
+    for (const { state, payment } of verdicts) if (state === "doubtful") explained.add(payment);
   }
   const tableIds = new Set(rows.map(row => row.id));
   /** @param {P} payment */
@@ -62,6 +67,7 @@ export function reconcile(rows, payments, ids, begunAt = payments.length) {
   const unexplained = payments.filter(payment => !explained.has(payment));
   const trusted = new Set(payments.slice(0, start).filter(one => one.origin === "settled" && !one.isTied));
   const equal = equalSuspects(unexplained.toReversed(), trusted);
+  const newestEqual = new Map([...equal].map(([purpose, candidates]) => [purpose, candidates[0]]));
   for (const [at, row] of rows.entries()) {
     const { state, payment: carrying } = verdicts[at];
     const candidates = equal.get(purposeOf(row)) ?? [];
@@ -70,12 +76,13 @@ export function reconcile(rows, payments, ids, begunAt = payments.length) {
     if (payment) verdicts[at] = { state: carrying ? state : "doubtful", payment };
   }
   if (ids !== "single") {
-    const [listed, later] = [used(), new Set(payments.slice(shared < 0 ? begunAt : Math.min(shared, begunAt)))];
-    const related = new Set([...relatedIds(tableIds, listed)].map(asResaved));
+    const listed = new Set(verdicts.flatMap(({ payment }, at) => (payment?.payee === rows[at].payee ? [payment] : [])));
+    const later = new Set(payments.slice(shared < 0 ? begunAt : Math.min(shared, begunAt)));
+    const related = relatedIds(tableIds, listed);
     const newestRow = new Map(payments.filter(one => one.table).map(one => [purposeOf(one), one]));
     const copied = new Set(ids === "none" ? rows.flatMap(row => newestRow.get(purposeOf(row))?.table ?? []) : []);
     /** @param {P} payment */
-    const isRelated = payment => copied.has(payment.table ?? "") || payment.ids.some(id => related.has(asResaved(id)));
+    const isRelated = payment => copied.has(payment.table ?? "") || payment.ids.some(id => related.has(id));
     const edited = unexplained
       .filter(payment => !listed.has(payment) && payment.origin !== "dismissed")
       .filter(payment => payment.origin === "unfinished" || later.has(payment) || isRelated(payment));
@@ -84,6 +91,7 @@ export function reconcile(rows, payments, ids, begunAt = payments.length) {
     for (const [at, verdict] of verdicts.entries())
       if (verdict.state === "doubtful") verdict.suspects = byPayee.get(rows[at].payee);
   }
+  judgeOpenRows("doubtful", row => newestEqual.get(purposeOf(row)));
   return verdicts;
 }
 
