@@ -354,9 +354,11 @@ def test_finished_table_is_not_paid_twice_once_a_spreadsheet_has_dropped_its_ids
 
 
 @on_bank
-def test_doubt_outlasts_new_ids_for_the_renumbered_rows_above_it(chain, shell):
+@pytest.mark.parametrize("corrected", [1, 2])
+def test_doubt_outlasts_new_ids_for_the_renumbered_rows_above_it(chain, shell, corrected):
     def run(*rows):
-        Path("wages.csv").write_text("\n".join(("name,amount,id", *(f"{PAYEES[at]},1,{one}" for at, one in rows))))
+        lines = (f"{PAYEES[at]},{corrected if one == 'm2' else 1},{one}" for at, one in rows)
+        Path("wages.csv").write_text("\n".join(("name,amount,id", *lines)))
         return pay(shell).code
 
     assert [run((1, "m1")), run((0, "m1"), (1, "m2")), run((0, "new"), (1, "m2"))] == [0, REFUSED, REFUSED]
@@ -431,14 +433,37 @@ def test_payment_that_is_listed_for_several_rows_is_pointed_out(chain, shell):
     assert balances(shell)[0] == 5
 
 
-def test_equal_rows_are_all_listed_and_a_payment_skips_only_one(chain, shell):
+@pytest.mark.parametrize("line", "12")
+def test_equal_rows_are_all_listed_and_a_payment_skips_only_one(chain, shell, line):
     Path("wages.csv").write_text(f"{PAYEES[0]},1")
     assert pay(shell).code == 0
     Path("wages.csv").write_text(f"{PAYEES[0]},1\n" * 2)
     assert [row["state"] for row in pay(shell, "--json").json] == ["doubtful"] * 2
-    answers = ("all",), ("1-2", "--again"), ("2", "--again")
+    answers = ("all",), ("1-2", "--again"), (line, "--again")
     assert [pay(shell, "--skip-doubtful", *answer).code for answer in answers] == [REFUSED, REFUSED, 0]
+    assert balances(shell)[0] == 2
     assert (pay(shell).code, balances(shell)[0]) == (0, 2)
+
+
+@on_bank
+@pytest.mark.parametrize("added", ["", f"\n0x{'31' * 20},7"])
+def test_again_beside_a_left_over_skip_pays_no_unlisted_row(chain, shell, monkeypatch, added):
+    write_table()
+    assert pay(shell).code == 0
+    let_a_month_pass(monkeypatch)
+    Path("wages.csv").write_text(Path("wages.csv").read_text() + added)
+    assert (pay(shell, "--skip-doubtful", "all", "--again").code, balances(shell)) == (REFUSED, [1, 2, 3, 4, 5, 6])
+
+
+@pytest.mark.parametrize("lines", ["1,2", "1,3", "2,3"])
+def test_any_equal_rows_can_be_skipped_for_as_many_payments(chain, shell, lines):
+    Path("wages.csv").write_text(f"{PAYEES[0]},1\n" * 2)
+    assert pay(shell).code == 0
+    Path("wages.csv").write_text(f"{PAYEES[0]},1\n" * 3)
+    assert pay(shell).code == REFUSED
+    assert "more equal rows than" in " ".join(pay(shell, "--skip-doubtful", "all").err.split())
+    assert (pay(shell, "--skip-doubtful", lines, "--again").code, balances(shell)[0]) == (0, 3)
+    assert (pay(shell).code, balances(shell)[0]) == (0, 3)
 
 
 @on_bank
@@ -520,7 +545,8 @@ def test_skip_that_is_left_over_from_the_last_round_counts_none_of_its_payments(
         assert pay(shell).code == 137
     Path("wages.csv").write_text(Path("wages.csv").read_text().replace(",6", ",7"))
     assert [pay(shell).code, pay(shell, "--skip-doubtful", "all").code] == [REFUSED, 0]
-    assert (pay(shell, "--skip-doubtful", "all", "--again").code, balances(shell)) == (0, [2, 4, 6, 8, 10, 14])
+    assert pay(shell, "--skip-doubtful", "all", "--again").code == REFUSED
+    assert (pay(shell, "--again").code, balances(shell)) == (0, [2, 4, 6, 8, 10, 14])
 
 
 @contextmanager

@@ -1,7 +1,7 @@
 """Runs the cases of `reconciliation_cases.json`, which the wallet page runs too.
 
 A row is "payee amount id". A payment is "payee amount ids origin", with "-" for no known id, and perhaps its table
-and "tied". A verdict is a state, and the positions of its payment and its further suspects.
+and tie. A verdict is a state, and the positions of its payment and its further suspects.
 """
 
 import json

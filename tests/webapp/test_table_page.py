@@ -314,6 +314,17 @@ def test_equal_rows_are_all_listed_and_a_payment_skips_only_one(network, payer, 
     assert received() == [200, 0, 0]
 
 
+def test_any_equal_rows_can_be_skipped_for_as_many_payments(network, payer, received):
+    for _ in range(2):
+        network.run("send", "sample-1", "1")
+    preview(payer, "sample-1;1\n" * 3, "3 rows may be paid already")
+    payer.ask("document.querySelectorAll('.choice input')[1].click()")
+    payer.use(SKIP_THEM, "1 row may be paid already")
+    payer.use(PAY_THEM, "Still to pay 1.00")
+    payer.use("Pay 1.00", "Done")
+    assert received() == [300, 0, 0]
+
+
 def test_next_month_is_not_mixed_into_an_old_table_without_ids(network, proxy, payer, received):
     interrupt(network, proxy, payer, received)
     network.run("send", "sample-2", "2")

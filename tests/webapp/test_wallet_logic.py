@@ -307,8 +307,8 @@ def test_page_decides_the_commands_cases_of_reconciliation_alike(run):
         const { reconcile } = await import("./wallet/table/reconcile.js");
         const cells = lines => lines.map(line => line.split(" "));
         const rows = cells(given.rows).map(([payee, value, id]) => ({ payee, value: BigInt(value), id }));
-        const payments = cells(given.payments).map(([payee, value, ids, origin, table, isTied]) =>
-            ({ payee, value: BigInt(value), ids: ids === "-" ? [] : ids.split(","), origin, table, isTied }));
+        const payments = cells(given.payments).map(([payee, value, ids, origin, table, tie]) =>
+            ({ payee, value: BigInt(value), ids: ids === "-" ? [] : ids.split(","), origin, table, tie }));
         return reconcile(rows, payments, given.ids, given.begunAt).map(({ state, payment, suspects = [] }) =>
             [state, ...new Set([payment ?? [], suspects].flat().map(one => payments.indexOf(one)))].join(" "));
     }"""

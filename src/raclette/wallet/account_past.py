@@ -24,7 +24,7 @@ from raclette.wallet.lost_transactions import LostTransactions
 from raclette.wallet.payment_ids import MarkSearch, is_round, name_in
 from raclette.wallet.pending_transactions import Sent
 from raclette.wallet.pruned_nodes import first_in
-from raclette.wallet.reconciliation import Origin, Paid, Row, Verdict, as_resaved, reconcile
+from raclette.wallet.reconciliation import Origin, Paid, Row, Tie, Verdict, as_resaved, reconcile
 from raclette.wallet.send_records import RETRIES_S, Request, has_record_of
 from raclette.wallet.signing_log import SigningLog
 
@@ -166,8 +166,8 @@ class AccountPast:
                     ids = (*([signed_under] if signed_under else ()), *log.adopted.get(reference, ()))
                     origin = self._origin(key, reference, ids, wanted)
                     table = self._former_tables.get(key) or (log.tables.get(ids[0], "") if ids else "")
-                    is_tied = table in versions or reference in listed
-                    payments.append(Paid(key, output, purpose._replace(payee=payee), ids, origin, table, is_tied))
+                    tie: Tie = "listed" if reference in listed else "version" if table in versions else ""
+                    payments.append(Paid(key, output, purpose._replace(payee=payee), ids, origin, table, tie))
         return payments
 
     def _origin(self, transaction_hash: str, reference: str, ids: Sequence[str], wanted: set[str]) -> Origin:

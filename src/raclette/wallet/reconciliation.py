@@ -17,6 +17,10 @@ type Ids = Literal["single", "rows", "table", "none"]
 # - dismissed: the user has said that it was for something else than these rows.
 # - foreign: nothing, since another wallet, program or key has made it.
 type Origin = Literal["settled", "unfinished", "dismissed", "foreign"]
+# What else connects a payment with the table in question:
+# - version: an earlier version of the table has made it.
+# - listed: it has been shown as a doubt about one of the table's ids.
+type Tie = Literal["", "version", "listed"]
 # - paid: the payment, which may still be pending, carries the row's id.
 # - taken: the row's own id has paid something else. The payment is that one, or one that may have paid the row.
 # - doubtful: the payment may have been meant for the row.
@@ -42,7 +46,6 @@ class Paid(NamedTuple):
     """An earlier payment: a transaction, or one of its outputs. `ids` are those that it is known to carry.
 
     `table` names the first of this wallet's tables that has had its id, which connects rows with ids of their own.
-    `is_tied` says that an earlier version of the table in question has made it, or that it was listed for that table.
     """
 
     hash: str
@@ -51,7 +54,7 @@ class Paid(NamedTuple):
     ids: tuple[str, ...]
     origin: Origin
     table: str = ""
-    is_tied: bool = False
+    tie: Tie = ""
 
     @property
     def reference(self) -> str:
@@ -95,7 +98,7 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
     begun_at = min([*shared, len(payments) if begun_at is None else begun_at])
     start = 0 if ids == "none" or shared else min([begun_at, *(carriers if ids == "table" else ())])
     unexplained = [payment for payment in reversed(payments) if payment not in explained]
-    trusted = {one for one in payments[:start] if one.origin == "settled" and not one.is_tied}
+    trusted = {one for one in payments[:start] if one.origin == "settled" and not one.tie}
     equal = _equal_suspects(unexplained, trusted)
     newest_equal = {purpose: candidates[0] for purpose, candidates in equal.items()}
     for at, row in enumerate(rows):
@@ -104,9 +107,7 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
             continue
         # The rows may have been renumbered if an id has paid another person, or the table has an equal payment.
         if carrying is None or (
-            state == "taken"
-            and ids == "rows"
-            and (candidates[0].is_tied or carrying.purpose.payee != row.purpose.payee)
+            state == "taken" and ids == "rows" and (candidates[0].tie or carrying.purpose.payee != row.purpose.payee)
         ):
             verdicts[at] = Verdict(state, candidates.popleft())
     if ids != "single":
@@ -117,7 +118,7 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
         newest_row = {one.purpose: one for one in payments if one.table}  # a single payment may be newer
         copied = {one.table for row in rows if ids == "none" and (one := newest_row.get(row.purpose))}
         for payment in unexplained:
-            is_related = payment.table in copied or not related.isdisjoint(payment.ids)
+            is_related = payment.tie == "listed" or payment.table in copied or not related.isdisjoint(payment.ids)
             may_be_of_table = payment.origin == "unfinished" or payment in later or is_related
             if may_be_of_table and payment not in listed and payment.origin != "dismissed":
                 edited.setdefault(payment.purpose.payee, []).append(payment)
@@ -175,6 +176,6 @@ def _equal_suspects(newest_first: Sequence[Paid], trusted: Container[Paid]) -> d
     for payment in newest_first:
         if payment.origin == "dismissed" or payment in trusted:
             cleared.add(payment.purpose)
-        elif payment.origin == "unfinished" or payment.is_tied or payment.purpose not in cleared:
+        elif payment.origin == "unfinished" or payment.tie or payment.purpose not in cleared:
             suspects[payment.purpose].append(payment)
     return suspects

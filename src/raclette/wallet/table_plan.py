@@ -50,9 +50,22 @@ def _sighting(payment: Paid) -> tuple[str, str, int]:
     return payment.reference, "", 0
 
 
-def _rests_on(line: Line, payment: Paid) -> bool:
-    """Return whether an equal payment is the only reason to doubt a line."""
-    return line.state == "doubtful" and not line.suspects and payment.purpose.wei == line.payment.wei
+def _give_own_payments(lines: Sequence[Line], skipped: Container[int]) -> bool:
+    """Give each skipped line an equal payment of its own. Return False, and change none, if there are too few."""
+    groups = dict[Purpose, list[tuple[Line, Paid]]]()
+    for line in sorted(lines, key=lambda line: line.payment.line not in skipped):
+        one = line.earlier
+        if one and line.state == "doubtful" and not line.suspects and one.purpose.wei == line.payment.wei:
+            groups.setdefault(one.purpose, []).append((line, one))
+    given = list[tuple[Line, Paid]]()
+    for group in groups.values():
+        payments = list(dict.fromkeys(one for _, one in group))
+        if sum(line.payment.line in skipped for line, _ in group) > len(payments):
+            return False
+        given += zip((line for line, _ in group), payments, strict=False)
+    for line, payment in given:
+        line.earlier = payment
+    return True
 
 
 class TablePlan:
@@ -68,7 +81,8 @@ class TablePlan:
         self.was_paid = False  # whether `make` has found nothing left to pay or to answer
         # A table without ids that was partly paid long ago, so that `again` may mean its rows or its next round.
         self.is_stale = False
-        self.have_moved = False  # whether the answers name lines, and the doubtful rows were listed with other ones
+        # Why the skips were not applied: the rows were listed with other lines, or outnumber their equal payments.
+        self.objection: Literal["moved", "surplus"] | None = None
         self._kind: Ids = "rows"
         self._name = self._old_name = ""  # of a table whose rows have no ids of their own
         self._repeated_round = ""  # the id of the finished table without ids that `again` repeats
@@ -223,13 +237,12 @@ class TablePlan:
         # A payment that has failed, or that no node will execute, is no longer a reason to skip a row.
         alive = {one.reference for one in self._payments if past.transactions[one.hash].succeeded}
         self._skipped = {number: one for number, one in self._skipped.items() if one.reference in alive}
-        verdicts = reconcile(rows, self._payments, self._kind, self._begun_at())
         skips = self._log.skipped.copy()  # an answer holds for as many rows as it was given for
-        # Among equal rows, a logged skip belongs to the lines for which the user has given it.
+        # Among equal rows, a skip and its payment belong to the lines for which the user has given it.
         given_for = set(self._skipped) or self._log.skipped_lines.get(self.rows[0].id, set())
-        order = [one.payment.line not in given_for for one in self.lines]
-        for at in sorted(range(len(rows)), key=order.__getitem__):
-            line, row, (state, payment, suspects) = self.lines[at], rows[at], verdicts[at]
+        pairs = sorted(zip(self.lines, rows, strict=True), key=lambda pair: pair[0].payment.line not in given_for)
+        verdicts = reconcile([row for _, row in pairs], self._payments, self._kind, self._begun_at())
+        for (line, row), (state, payment, suspects) in zip(pairs, verdicts, strict=True):
             number, line.earlier, line.suspects = line.payment.line, payment, suspects
             if payment is not None and state == "paid" and payment.hash not in past.lost.unconfirmed:
                 line.state = self._progress_of(past.transactions[payment.hash])
@@ -266,7 +279,7 @@ class TablePlan:
         answers, begun_at = self.answers, self._begun_at()
         later = set(() if begun_at is None else self._payments[begun_at:])
         unanswered = self._log.listed - Counter(question for question, _ in self._questions("skipped"))
-        replies, is_complete = list[tuple[Line, Paid]](), True
+        replies, bygone, is_complete = list[tuple[Line, Paid]](), list[tuple[Line, Paid]](), True
 
         def is_bygone(payment: Paid) -> bool:
             return not self.has_ids and payment not in later and self._is_of_past_table(payment)
@@ -283,20 +296,25 @@ class TablePlan:
             may_repeat = answers.again and line.state == "doubtful" and not self.is_stale
             listed_as = self._log.listed_lines.get(earlier.question(row), ())
             if answers.names_lines and was_asked and line.payment.line not in listed_as:
-                self.have_moved, is_complete = True, False
+                self.objection, is_complete = "moved", False
             elif earlier.purpose.payee in unasked:
                 is_complete = False
             elif was_asked and (may_repeat or line.payment.line in answers.skipped):
                 replies.append((line, earlier))
             elif may_repeat and is_bygone(earlier):
-                self._repeat(line, earlier)
+                bygone.append((line, earlier))
             else:
                 is_complete = False
-        # An equal payment has paid at most one row. A stale table has no other answer, and its rest is paid separately.
-        skips = (one for line, one in replies if line.payment.line in answers.skipped and _rests_on(line, one))
-        is_complete = is_complete and (self.is_stale or max(Counter(skips).values(), default=0) <= 1)
+        if bygone and answers.skipped and not any(line.payment.line in answers.skipped for line, _ in replies):
+            bygone, is_complete = [], False  # a skip that answers nothing shows that both options are left over
+        for line, earlier in bygone:
+            self._repeat(line, earlier)
+        # A stale table has no other answer than to skip, and its rest is paid separately.
+        if is_complete and not self.is_stale and not _give_own_payments([line for line, _ in replies], answers.skipped):
+            self.objection, is_complete = "surplus", False
         # Otherwise all these lines are listed again, since the next command's options reach them again.
-        for line, earlier in replies if is_complete else ():
+        for line, listed in replies if is_complete else ():
+            earlier = line.earlier or listed
             if line.payment.line in answers.skipped:
                 line.state, self._skipped[line.payment.line] = "skipped", earlier
             else:

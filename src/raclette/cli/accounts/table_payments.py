@@ -43,6 +43,11 @@ from raclette.wallet.table_payments import TablePayer
 from raclette.wallet.table_plan import DONE, IN_DOUBT, Answers, Line, TablePlan
 from raclette.wallet.treasury import query_each
 
+_OBJECTIONS = {
+    "moved": "these rows have other lines than when they were listed",
+    "surplus": "it names more equal rows than that person has got payments",
+}
+
 
 class TableOptions(NamedTuple):
     """The values of --fee, --ignore-column, --skip-doubtful, --drop-unfinished, --yes and --json."""
@@ -268,11 +273,11 @@ async def _refuse_doubts(client: RpcClient, plan: TablePlan, currency: Currency 
     print_notes([described(*doubt) for doubt in doubts])
     if any(earlier.origin == "unfinished" for _, earlier in doubts):
         print_notes(["An unfinished table raises such doubts until --again is given together with --drop-unfinished."])
-    if plan.have_moved:
-        print_notes(["These rows have other lines than when they were listed, so --skip-doubtful was not applied."])
+    if plan.objection:
+        print_notes([f"--skip-doubtful was not applied, since {_OBJECTIONS[plan.objection]}."])
     plan.note_listed()
     so_far = f"{sent:,} transactions were sent before this was seen" if sent else "Nothing was sent now"
-    skip = "If the earlier payments were for these rows, repeat with --skip-doubtful all, which pays only the others"
+    skip = "If the earlier payments were for this table, repeat with --skip-doubtful all, which pays only the others"
     [(commonest, _)] = Counter(earlier for _, earlier in doubts).most_common(1)
     if len(sharing := [str(line.payment.line) for line, one in doubts if one == commonest]) > 1:
         skip = (

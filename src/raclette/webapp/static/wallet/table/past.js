@@ -114,7 +114,7 @@ export class Past {
         ids,
         origin: originOf(this.log, item, ids, wanted),
         table: tables[ids[0]],
-        isTied: versions.has(tables[ids[0]]) || listed[item.hash]?.some(id => present.has(id)),
+        tie: listed[item.hash]?.some(id => present.has(id)) ? "listed" : versions.has(tables[ids[0]]) ? "version" : "",
       };
     });
   }

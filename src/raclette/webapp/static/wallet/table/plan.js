@@ -12,7 +12,7 @@ import { asResaved, compareRows, markOf, Rounds, rowId, tableId } from "./ids.js
 import { keepProgress, keepRows, keyOfTable } from "./kept.js";
 import { changeLog, countFor } from "./log.js";
 import { Past } from "./past.js";
-import { reconcile, relatedIds } from "./reconcile.js";
+import { grouped, reconcile, relatedIds } from "./reconcile.js";
 
 /**
  * @import {Outgoing} from "../../lib/outbox.js"
@@ -178,6 +178,30 @@ function judgeRound(past, parts, repeatedRound) {
  */
 export function answer(part, { isPaid }) {
   Object.assign(part, { doubt: undefined, paidBy: isPaid ? part.earlier?.item : undefined });
+}
+
+/**
+ * Give each of the equal rows that are to be skipped a payment of its own. Throws, and changes none, if there are too few.
+ * @type {(parts: Part[], skipped: Part[]) => void}
+ */
+export function giveOwnPayments(parts, skipped) {
+  const equal = parts.filter(part => part.doubt !== "taken" && !part.suspects && part.earlier?.value === part.value);
+  /** @type {Map<Part, Earlier | undefined>} */
+  const given = new Map();
+  for (const group of grouped(equal, part => `${part.address} ${part.value}`).values()) {
+    const [paid, wanting] = [group.filter(part => part.paidBy), group.filter(part => skipped.includes(part))];
+    const free = new Set([...wanting, ...group].map(part => part.earlier));
+    for (const part of paid) free.delete(part.earlier);
+    if (wanting.length > free.size) {
+      const sharing = grouped([...paid, ...wanting], part => part.earlier?.item.hash ?? "").values();
+      const [first, second] = ([...sharing].find(some => some.length > 1) ?? []).map(part => part.line);
+      throw new Error(
+        t("Rows {first} and {second} are listed with the same payment. Skip only one of them.", { first, second }),
+      );
+    }
+    for (const [at, earlier] of [...free].slice(0, wanting.length).entries()) given.set(wanting[at], earlier);
+  }
+  for (const [part, earlier] of given) part.earlier = earlier;
 }
 
 /**

@@ -4,8 +4,9 @@ import { asResaved } from "./ids.js";
 /**
  * @typedef {"single" | "rows" | "table" | "none"} Ids
  * @typedef {"settled" | "unfinished" | "dismissed" | "foreign"} Origin
+ * @typedef {"" | "version" | "listed"} Tie
  * @typedef {{payee: string, value: bigint, id: string}} Wanted
- * @typedef {{payee: string, value: bigint, ids: string[], origin: Origin, table?: string, isTied?: boolean}} Paid
+ * @typedef {{payee: string, value: bigint, ids: string[], origin: Origin, table?: string, tie?: Tie}} Paid
  */
 /**
  * @template {Paid} P
@@ -65,13 +66,13 @@ export function reconcile(rows, payments, ids, begunAt = payments.length) {
   const shared = payments.findIndex(payment => payment.origin === "foreign" && carriesId(payment));
   const start = ids === "none" || shared >= 0 ? 0 : Math.min(begunAt, first < 0 ? begunAt : first);
   const unexplained = payments.filter(payment => !explained.has(payment));
-  const trusted = new Set(payments.slice(0, start).filter(one => one.origin === "settled" && !one.isTied));
+  const trusted = new Set(payments.slice(0, start).filter(one => one.origin === "settled" && !one.tie));
   const equal = equalSuspects(unexplained.toReversed(), trusted);
   const newestEqual = new Map([...equal].map(([purpose, candidates]) => [purpose, candidates[0]]));
   for (const [at, row] of rows.entries()) {
     const { state, payment: carrying } = verdicts[at];
     const candidates = equal.get(purposeOf(row)) ?? [];
-    const isMoved = state === "taken" && ids === "rows" && (candidates[0]?.isTied || carrying?.payee !== row.payee);
+    const isMoved = state === "taken" && ids === "rows" && (candidates[0]?.tie || carrying?.payee !== row.payee);
     const payment = !carrying || isMoved ? candidates.shift() : undefined;
     if (payment) verdicts[at] = { state: carrying ? state : "doubtful", payment };
   }
@@ -82,7 +83,8 @@ export function reconcile(rows, payments, ids, begunAt = payments.length) {
     const newestRow = new Map(payments.filter(one => one.table).map(one => [purposeOf(one), one]));
     const copied = new Set(ids === "none" ? rows.flatMap(row => newestRow.get(purposeOf(row))?.table ?? []) : []);
     /** @param {P} payment */
-    const isRelated = payment => copied.has(payment.table ?? "") || payment.ids.some(id => related.has(id));
+    const isRelated = payment =>
+      payment.tie === "listed" || copied.has(payment.table ?? "") || payment.ids.some(id => related.has(id));
     const edited = unexplained
       .filter(payment => !listed.has(payment) && payment.origin !== "dismissed")
       .filter(payment => payment.origin === "unfinished" || later.has(payment) || isRelated(payment));
@@ -119,7 +121,7 @@ function equalSuspects(newestFirst, trusted) {
   const cleared = new Set();
   const found = newestFirst.filter(payment => {
     if (payment.origin !== "dismissed" && !trusted.has(payment))
-      return payment.origin === "unfinished" || payment.isTied || !cleared.has(purposeOf(payment));
+      return payment.origin === "unfinished" || payment.tie || !cleared.has(purposeOf(payment));
     cleared.add(purposeOf(payment));
     return false;
   });

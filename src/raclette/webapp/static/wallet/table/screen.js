@@ -17,13 +17,13 @@ import {
   begin,
   checkMissing,
   finish,
+  giveOwnPayments,
   missingParts,
   payPart,
   planTable,
   preparePart,
   referenceOf,
 } from "./plan.js";
-import { grouped } from "./reconcile.js";
 import { readRows } from "./rows.js";
 
 /**
@@ -175,14 +175,8 @@ function showDoubts(screen, plan) {
           "This table has no id, and was begun over twelve hours ago. To pay all of it once more, give it an id. Otherwise skip these rows, and pay any missing one separately.",
         ),
       );
-    // An equal payment has paid at most one row. A stale table has no other answer, and its rest is paid separately.
-    const skipped = isPaid && !plan.isStale ? plan.parts.filter(part => part.paidBy || ticked.includes(part)) : [];
-    const sharing = grouped(skipped.filter(restsOnEqual), part => part.earlier?.item.hash ?? "");
-    const [first, second] = [...sharing.values()].find(parts => parts.length > 1) ?? [];
-    if (second) {
-      const lines = { first: first.line, second: second.line };
-      throw new Error(t("Rows {first} and {second} are listed with the same payment. Skip only one of them.", lines));
-    }
+    // A stale table has no other answer than to skip, and its rest is paid separately.
+    if (isPaid && !plan.isStale) giveOwnPayments(plan.parts, ticked);
     for (const part of ticked) answer(part, { isPaid });
     return showNext(screen, plan);
   }
@@ -205,10 +199,6 @@ function showDoubts(screen, plan) {
     editButton(screen),
   );
 }
-
-/** @param {Part} part */
-const restsOnEqual = ({ doubt, suspects, earlier, value }) =>
-  doubt !== "taken" && !suspects && earlier?.value === value;
 
 /** @param {Part} part */
 function doubtText({ line, name, address, value, earlier }) {
