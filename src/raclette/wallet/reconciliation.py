@@ -88,8 +88,9 @@ def reconcile(rows: Sequence[Row], payments: Sequence[Paid], ids: Ids, begun_at:
         carrier = {one: payment for payment in reversed(payments) for one in payment.ids}
         verdicts |= {at: Verdict("taken", carrier[row.id]) for at, row in _open(rows, verdicts) if row.id in carrier}
     if ids == "rows":
-        verdicts |= _match_resaved(_open(rows, verdicts), [one for one in payments if one not in explained])
-        explained |= {verdict.payment for verdict in verdicts.values() if verdict.state == "doubtful"}
+        resaved = _match_resaved(_open(rows, verdicts), [one for one in payments if one not in explained])
+        explained |= {one for at, (_, one, _) in resaved.items() if one and one.purpose == rows[at].purpose}
+        verdicts |= resaved
     # A new id says that the rows differ from the settled payments before it. Later ones may have continued the table.
     table_ids = {row.id for row in rows}
     carriers = [at for at, payment in enumerate(payments) if not table_ids.isdisjoint(payment.ids)]

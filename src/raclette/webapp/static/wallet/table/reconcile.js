@@ -57,7 +57,8 @@ export function reconcile(rows, payments, ids, begunAt = payments.length) {
     const undecided = payments.filter(one => !explained.has(one) && one.origin !== "dismissed");
     const carriers = new Map(undecided.flatMap(one => one.ids.map(id => [`${one.payee} ${asResaved(id)}`, one])));
     judgeOpenRows("doubtful", row => carriers.get(`${row.payee} ${asResaved(row.id)}`));
-    for (const { state, payment } of verdicts) if (state === "doubtful") explained.add(payment);
+    for (const [at, { state, payment }] of verdicts.entries())
+      if (state === "doubtful" && payment?.value === rows[at].value) explained.add(payment);
   }
   const tableIds = new Set(rows.map(row => row.id));
   /** @param {P} payment */
