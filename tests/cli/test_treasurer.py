@@ -40,6 +40,7 @@ from raclette.wallet.signing_log import SigningLog
 pytestmark = pytest.mark.slow
 ADMIN, PAYER, PAYEES = "admin", "payer", ("ann", "bo", "cem")
 KILLED, STEPS_OF_ADVICE_MAX = 137, 7
+FOUND = 154, 1_336, 1_592, 1_955  # further seeds with rare turns
 
 
 @dataclass
@@ -164,7 +165,7 @@ class Treasurer:
             meant = [row for row in doubts if is_last_months or self.is_meant(row, doubts, done.err)]
             paid = [str(row["line"]) for row in meant if not self.is_surplus(row, rows, done.err)]
             return ("--skip-doubtful", ",".join(paid)) * bool(paid) + ("--again",) * (len(paid) < len(doubts))
-        if rows and all(row["hash"] in self.signed_before for row in rows):
+        if self.ids == "none" and rows and all(row["hash"] in self.signed_before for row in rows):
             return ("--again",) if "add --again" in done.err else ()
         if done.code == REFUSED:
             assert "Omit --again" in done.err
@@ -327,7 +328,7 @@ class Treasurer:
         self.pay(is_killed=False)
 
 
-@pytest.mark.parametrize("seed", [*range(40), *further(*range(40, 2_000))])
+@pytest.mark.parametrize("seed", [*range(40), *FOUND, *further(*sorted(set(range(40, 2_000)) - set(FOUND)))])
 def test_no_person_gets_more_than_the_table_says_and_the_advice_finishes_it(shell, tmp_path, monkeypatch, seed):
     monkeypatch.chdir(tmp_path)
     treasurer = Treasurer(seed, shell, monkeypatch)

@@ -163,7 +163,10 @@ class TablePlan:
                 f"this wallet has paid the table before, in blocks that the node lacks. {note} Nothing was sent now. "
                 "Wait until it has caught up, or use another node",
             )
-        if not again or not self.is_done():
+        # A skip alone answers the doubts that `again` has raised about the next round, and must not be overlooked.
+        next_id = table_id(rounds.name(number + 1))
+        is_answer = bool(self.answers.skipped) and any(one == next_id for _, one, _ in self._log.listed)
+        if not (again or (is_answer and self.finished_at() is not None)) or not self.is_done():
             return
         reported_by_old_release = any(table_of_old_row(one) == self._old_name for one in self._log.reported)
         if self.finished_at() is None and not reported_by_old_release:
@@ -238,11 +241,14 @@ class TablePlan:
         alive = {one.reference for one in self._payments if past.transactions[one.hash].succeeded}
         self._skipped = {number: one for number, one in self._skipped.items() if one.reference in alive}
         skips = self._log.skipped.copy()  # an answer holds for as many rows as it was given for
+        skipped_rows = {(payment_id, wei) for _, payment_id, wei in skips}
         # Among equal rows, a skip and its payment belong to the lines for which the user has given it.
         given_for = set(self._skipped) or self._log.skipped_lines.get(self.rows[0].id, set())
         pairs = sorted(zip(self.lines, rows, strict=True), key=lambda pair: pair[0].payment.line not in given_for)
         verdicts = reconcile([row for _, row in pairs], self._payments, self._kind, self._begun_at())
         for (line, row), (state, payment, suspects) in zip(pairs, verdicts, strict=True):
+            if state == "doubtful" and (row.id, row.purpose.wei) in skipped_rows:  # a newer suspect undoes no skip
+                payment = next((one for one in suspects if skips[one.question(row)] > 0), payment)
             number, line.earlier, line.suspects = line.payment.line, payment, suspects
             if payment is not None and state == "paid" and payment.hash not in past.lost.unconfirmed:
                 line.state = self._progress_of(past.transactions[payment.hash])
