@@ -149,7 +149,7 @@ class AccountPast:
         payments, unchanged = [], set(rows)
         resaved = set(map(as_resaved, wanted))
         versions = {name for name, ids in log.table_ids.items() if not resaved.isdisjoint(ids)}
-        listed = {reference for reference, payment_id, _ in log.listed if payment_id in wanted}
+        listed = {question.reference for question in log.listed if question.id in wanted}
         # A row is matched with its first payment, so those that have failed or are lost come last.
         for key, one in sorted(
             self.transactions.items(), key=lambda item: (not item[1].succeeded, item[0] in self.lost, item[1].age)
@@ -227,7 +227,7 @@ class AccountPast:
             # An earlier key's marks cannot be tested, so `again` may be left over from the command that has paid.
             is_unseen = payment.hash in (self._of_former_keys or ()) and payment.question(row) not in self.log.listed
             if not again or is_unseen:
-                self.log.append(listed=[payment.question(row)])
+                self.log.append(listed=[(payment.question(row), [1])])  # as a table of one line
                 own = {"unfinished": "for an unfinished table", "settled": "from this wallet"}
                 origin = own.get(payment.origin, "and this wallet has no record of it")
                 raise Refused(

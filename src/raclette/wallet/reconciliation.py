@@ -42,6 +42,14 @@ class Row(NamedTuple):
     id: str
 
 
+class Question(NamedTuple):
+    """The question whether a payment was meant for a row. An answer holds for no other id or amount."""
+
+    reference: str
+    id: str
+    wei: int
+
+
 class Paid(NamedTuple):
     """An earlier payment: a transaction, or one of its outputs. `ids` are those that it is known to carry.
 
@@ -61,9 +69,9 @@ class Paid(NamedTuple):
         """A text that identifies it."""
         return f"{self.hash}:{self.output}"
 
-    def question(self, row: Row) -> tuple[str, str, int]:
-        """Return a key for the question whether it was meant for a row. An answer holds for no other id or amount."""
-        return self.reference, row.id, row.purpose.wei
+    def question(self, row: Row) -> Question:
+        """Return the question whether it was meant for a row."""
+        return Question(self.reference, row.id, row.purpose.wei)
 
 
 class Verdict(NamedTuple):

@@ -14,8 +14,8 @@ The log is the file `waiting/signed/KEY`. Each line is a JSON object with `forma
 | `skipped` | [payment, id, wei] for the rows that the user has skipped for an unconfirmed or unequal payment |
 | `skipped_lines` | with `begun`: the lines that were skipped, which tells equal rows apart |
 | `finished`, `at` | the ids of a table that was reported as paid, or was dropped, and the time of its last payment |
-| `listed` | [payment, id, wei] for the rows that were shown as doubtful or skipped; [payment, "", 0] for suspects |
-| `listed_lines` | with `listed`: [[payment, id, wei], lines] for those rows |
+| `listed` | [[payment, id, wei], lines] for the rows that were shown as doubtful or skipped |
+| `suspects` | with `listed`: the further payments that were shown for those rows |
 | `warned` | after a refusal: `ID` for hidden transactions, `behind ID` for the node's lag, or `displaced HASH ID` |
 | `checked` | the user has confirmed that no hidden transaction below this nonce was made under an id |
 
@@ -32,7 +32,7 @@ from typing import Any
 from raclette.store.files import make_folder, private
 from raclette.system.files import sync_file, sync_folder
 from raclette.wallet.pending_transactions import Sent
-from raclette.wallet.reconciliation import as_resaved
+from raclette.wallet.reconciliation import Question, as_resaved
 
 FORMAT = 2
 # This holds any payment with a message. The node is asked for larger transactions.
@@ -54,9 +54,10 @@ class SigningLog:
         self.final: dict[str, tuple[int, bool]] = {}
         self.adopted = defaultdict[str, list[str]](list)  # a payment's further ids, the latest last
         self.dismissed = defaultdict[str, set[str]](set)  # the ids for which a payment was not meant
-        self.skipped = Counter[tuple[str, str, int]]()  # with the number of such rows
-        self.listed = Counter[tuple[str, str, int]]()  # likewise
-        self.listed_lines: dict[tuple[str, str, int], set[int]] = {}  # those of each question's last listing
+        self.skipped = Counter[Question]()  # with the number of such rows
+        self.listed = Counter[Question]()  # likewise
+        self.listed_lines: dict[Question, list[int]] = {}  # those of each question's last listing
+        self.shown_suspects: set[str] = set()
         self.skipped_lines: dict[str, set[int]] = {}  # by a table's least id
         self.warned: set[str] = set()
         self.unfinished: dict[str, int] = {}  # by id, the height at which its table was begun
@@ -113,9 +114,11 @@ class SigningLog:
             self.adopted[payment].append(payment_id)
         for payment, payment_id in entry.get("dismissed", ()):
             self.dismissed[payment].add(payment_id)
-        self.skipped |= Counter((payment, payment_id, wei) for payment, payment_id, wei in entry.get("skipped", ()))
-        self.listed |= Counter((payment, payment_id, wei) for payment, payment_id, wei in entry.get("listed", ()))
-        self.listed_lines |= {tuple(question): set(lines) for question, lines in entry.get("listed_lines", ())}
+        self.skipped |= Counter(Question(*question) for question in entry.get("skipped", ()))
+        for fields, lines in entry.get("listed", ()):
+            question = Question(*fields)
+            self.listed[question], self.listed_lines[question] = max(self.listed[question], len(lines)), lines
+        self.shown_suspects.update(entry.get("suspects", ()))
         if "warned" in entry:
             self.warned.add(entry["warned"])
         for payment_id in entry.get("finished", ()):

@@ -2,7 +2,7 @@
 
 import math
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,7 +15,7 @@ from raclette.wallet.horizons import horizon_in
 from raclette.wallet.names import Recipient
 from raclette.wallet.payment_ids import Rounds, command_id, name_in, table_id, table_of_old_row
 from raclette.wallet.payment_tables import Payment
-from raclette.wallet.reconciliation import Ids, Paid, Purpose, Row, reconcile, related_ids
+from raclette.wallet.reconciliation import Ids, Paid, Purpose, Question, Row, reconcile, related_ids
 from raclette.wallet.send_records import RETRIES_S, stored_ids, transactions_in
 
 type LineState = Literal[
@@ -23,6 +23,12 @@ type LineState = Literal[
 ]
 IN_DOUBT: tuple[LineState, ...] = ("doubtful", "id taken", "unconfirmed")
 DONE: tuple[LineState, ...] = ("paid", "paid before", "skipped")
+# What the user's options mean for a line in doubt:
+# - answered: it was listed before, and the options skip or pay it.
+# - bygone: its payment is of a past table, so that `again` pays it without a listing.
+# - moved: it was listed under another number than it has now.
+# - open: it must be listed, or listed again.
+type Reply = Literal["answered", "bygone", "moved", "open"]
 
 
 @dataclass
@@ -43,11 +49,6 @@ class Answers(NamedTuple):
     skipped: Container[int] = ()
     names_lines: bool = False  # whether `skipped` has line numbers from a listing, and not all lines
     drops: bool = False  # whether the unfinished tables of the payments that `again` answers will not be continued
-
-
-def _sighting(payment: Paid) -> tuple[str, str, int]:
-    """Return the entry in the log's `listed` that says that a suspect was shown."""
-    return payment.reference, "", 0
 
 
 def _give_own_payments(lines: Sequence[Line], skipped: Container[int]) -> bool:
@@ -86,7 +87,6 @@ class TablePlan:
         self._kind: Ids = "rows"
         self._name = self._old_name = ""  # of a table whose rows have no ids of their own
         self._repeated_round = ""  # the id of the finished table without ids that `again` repeats
-        self._recent_ids: set[str] = set()  # those with a payment that is not old by the node's clock
         self._planned_height = 0  # of the account's last transaction before `make`
         self.rows: list[Row] = []
         self._payments: list[Paid] = []
@@ -145,9 +145,8 @@ class TablePlan:
         if not self.has_ids and self.in_state(*IN_DOUBT) and (paid := self.in_state("paid before")):
             blocks = (self.past.transactions[line.earlier.hash].block or 0 for line in paid if line.earlier)
             self.is_stale = not await self.past.is_recent(min(blocks))
-        if not self.has_ids and self.in_state(*IN_DOUBT):
-            self._recent_ids = await self.past.recent_ids(self._payments)
-        self._answer()
+        if self.in_state(*IN_DOUBT) and (answers.again or answers.skipped):
+            self._answer(await self._of_past_tables())
         if (missing := self.in_state("not paid")) and not self.in_state(*IN_DOUBT):
             self.past.require_current(self.rows[0].id, transactions=len(missing), again=answers.again)
             self.past.require_whole(self.rows[0].id, again=answers.again)
@@ -165,7 +164,7 @@ class TablePlan:
             )
         # A skip alone answers the doubts that `again` has raised about the next round, and must not be overlooked.
         next_id = table_id(rounds.name(number + 1))
-        is_answer = bool(self.answers.skipped) and any(one == next_id for _, one, _ in self._log.listed)
+        is_answer = bool(self.answers.skipped) and any(question.id == next_id for question in self._log.listed)
         if not (again or (is_answer and self.finished_at() is not None)) or not self.is_done():
             return
         reported_by_old_release = any(table_of_old_row(one) == self._old_name for one in self._log.reported)
@@ -241,7 +240,7 @@ class TablePlan:
         alive = {one.reference for one in self._payments if past.transactions[one.hash].succeeded}
         self._skipped = {number: one for number, one in self._skipped.items() if one.reference in alive}
         skips = self._log.skipped.copy()  # an answer holds for as many rows as it was given for
-        skipped_rows = {(payment_id, wei) for _, payment_id, wei in skips}
+        skipped_rows = {(question.id, question.wei) for question in skips}
         # Among equal rows, a skip and its payment belong to the lines for which the user has given it.
         given_for = set(self._skipped) or self._log.skipped_lines.get(self.rows[0].id, set())
         pairs = sorted(zip(self.lines, rows, strict=True), key=lambda pair: pair[0].payment.line not in given_for)
@@ -280,85 +279,98 @@ class TablePlan:
             return "pending"
         return "failed" if not earlier.succeeded else "paid" if earlier.sent["hash"] in self.awaited else "paid before"
 
-    def _answer(self) -> None:
-        """Apply the answers to the lines in doubt. `note_begun` logs them."""
-        answers, begun_at = self.answers, self._begun_at()
-        later = set(() if begun_at is None else self._payments[begun_at:])
-        unanswered = self._log.listed - Counter(question for question, _ in self._questions("skipped"))
-        replies, bygone, is_complete = list[tuple[Line, Paid]](), list[tuple[Line, Paid]](), True
+    async def _of_past_tables(self) -> set[Paid]:
+        """Return the payments of past tables, which `again` repeats for a table without ids before any listing.
 
-        def is_bygone(payment: Paid) -> bool:
-            return not self.has_ids and payment not in later and self._is_of_past_table(payment)
+        They precede this table, and this wallet has reported them as paid: in the last round, or over `RETRIES_S` ago.
+        """
+        if self.has_ids:
+            return set()
+        recent_ids = await self.past.recent_ids(self._payments)  # this computer's clock may be wrong, or have been
 
+        def is_old(payment_id: str) -> bool:
+            age_s = time.time() - self._log.finished.get(payment_id, math.inf)
+            return age_s > RETRIES_S and payment_id not in recent_ids
+
+        settled = (one for one in self._payments[: self._begun_at()] if one.origin == "settled" and one.ids)
+        return {one for one in settled if self._repeated_round in one.ids or is_old(one.ids[-1])}
+
+    def _lines_by_reply(self, of_past_tables: Container[Paid]) -> dict[Reply, list[Line]]:
+        """Group the lines in doubt by what the answers mean for them."""
+        answers, log, lines = self.answers, self._log, defaultdict[Reply, list[Line]](list)
+        unanswered = log.listed - Counter(question for question, _ in self._questions("skipped"))
         # An answer covers a person's suspects too, so the user must have seen them.
-        unseen = [one for one in self.suspects(*IN_DOUBT) if _sighting(one) not in self._log.listed]
-        unasked = {one.purpose.payee for one in unseen if not is_bygone(one)}
+        unseen = (one for one in self.suspects(*IN_DOUBT) if one.reference not in log.shown_suspects)
+        unasked_payees = {one.purpose.payee for one in unseen if one not in of_past_tables}
         for line, row in zip(self.lines, self.rows, strict=True):
             if (earlier := line.earlier) is None or line.state not in IN_DOUBT:
                 continue
             # An option that precedes its question may be left over from an earlier command.
-            was_asked = unanswered[earlier.question(row)] > 0
-            unanswered[earlier.question(row)] -= 1
+            question, number = earlier.question(row), line.payment.line
+            was_asked = unanswered[question] > 0
+            unanswered[question] -= 1
             may_repeat = answers.again and line.state == "doubtful" and not self.is_stale
-            listed_as = self._log.listed_lines.get(earlier.question(row), ())
-            if answers.names_lines and was_asked and line.payment.line not in listed_as:
-                self.objection, is_complete = "moved", False
-            elif earlier.purpose.payee in unasked:
-                is_complete = False
-            elif was_asked and (may_repeat or line.payment.line in answers.skipped):
-                replies.append((line, earlier))
-            elif may_repeat and is_bygone(earlier):
-                bygone.append((line, earlier))
+            if answers.names_lines and was_asked and number not in log.listed_lines[question]:
+                lines["moved"].append(line)
+            elif earlier.purpose.payee in unasked_payees:
+                lines["open"].append(line)
+            elif was_asked and (may_repeat or number in answers.skipped):
+                lines["answered"].append(line)
             else:
-                is_complete = False
-        if bygone and answers.skipped and not any(line.payment.line in answers.skipped for line, _ in replies):
-            bygone, is_complete = [], False  # a skip that answers nothing shows that both options are left over
-        for line, earlier in bygone:
-            self._repeat(line, earlier)
-        # A stale table has no other answer than to skip, and its rest is paid separately.
-        if is_complete and not self.is_stale and not _give_own_payments([line for line, _ in replies], answers.skipped):
-            self.objection, is_complete = "surplus", False
-        # Otherwise all these lines are listed again, since the next command's options reach them again.
-        for line, listed in replies if is_complete else ():
-            earlier = line.earlier or listed
-            if line.payment.line in answers.skipped:
-                line.state, self._skipped[line.payment.line] = "skipped", earlier
+                lines["bygone" if may_repeat and earlier in of_past_tables else "open"].append(line)
+        return lines
+
+    def _answer(self, of_past_tables: Container[Paid]) -> None:
+        """Apply the answers to the lines in doubt. `note_begun` logs them.
+
+        While one line lacks its answer, the listed ones stay in doubt too: the next command's options reach them again.
+        """
+        lines, skipped = self._lines_by_reply(of_past_tables), self.answers.skipped
+        if skipped and not any(line.payment.line in skipped for line in lines["answered"]):
+            lines["open"] += lines.pop(
+                "bygone", []
+            )  # a skip that answers nothing shows that both options are left over
+        for line in lines["bygone"]:
+            self._settle(line, skip=False)
+        if lines["moved"]:
+            self.objection = "moved"
+        elif not lines["open"]:
+            # A stale table has no other answer than to skip, and its rest is paid separately.
+            if self.is_stale or _give_own_payments(lines["answered"], skipped):
+                for line in lines["answered"]:
+                    self._settle(line, skip=line.payment.line in skipped)
             else:
-                self._repeat(line, earlier)
+                self.objection = "surplus"
         self._dismissed.update(one.reference for one in self.suspects("not paid"))
-        if answers.drops:
-            answered = (
-                one for one in self._payments if one.reference in self._dismissed and one.origin == "unfinished"
-            )
-            self._dropped = {one.ids[-1] for one in answered if one.ids} - {row.id for row in self.rows}
+        if self.answers.drops:
+            dismissed = (one for one in self._payments if one.reference in self._dismissed)
+            tables = {one.ids[-1] for one in dismissed if one.origin == "unfinished" and one.ids}
+            self._dropped = tables - {row.id for row in self.rows}
 
-    def _repeat(self, line: Line, earlier: Paid) -> None:
-        line.state = "not paid"
-        self._repeated.add(line.payment.line)
-        self._dismissed.add(earlier.reference)
-
-    def _is_of_past_table(self, earlier: Paid) -> bool:
-        """Return whether this wallet has reported a payment as paid: in the last round, or over `RETRIES_S` ago."""
-        if earlier.origin != "settled" or not earlier.ids:
-            return False
-        if self._repeated_round in earlier.ids:
-            return True
-        is_old = time.time() - self._log.finished.get(earlier.ids[-1], math.inf) > RETRIES_S
-        return is_old and earlier.ids[-1] not in self._recent_ids  # this computer's clock may be wrong, or have been
+    def _settle(self, line: Line, *, skip: bool) -> None:
+        """Count a doubtful line's payment for it, or else dismiss the payment, so that the line gets paid."""
+        assert line.earlier is not None
+        if skip:
+            line.state, self._skipped[line.payment.line] = "skipped", line.earlier
+        else:
+            line.state = "not paid"
+            self._repeated.add(line.payment.line)
+            self._dismissed.add(line.earlier.reference)
 
     def note_listed(self) -> None:
         """Remember that the user has seen the doubts, so that the next command's options answer them."""
-        lines = dict[tuple[str, str, int], list[int]]()  # equal rows share a question
-        for question, line in (questions := self._questions(*IN_DOUBT, "skipped")):
-            lines.setdefault(question, []).append(line)
-        listed = [*(question for question, _ in questions), *map(_sighting, self.suspects(*IN_DOUBT))]
-        self._log.append(listed=listed, listed_lines=list(lines.items()))
+        lines = dict[Question, list[int]]()  # equal rows share a question
+        for question, number in self._questions(*IN_DOUBT, "skipped"):
+            lines.setdefault(question, []).append(number)
+        self._log.append(listed=list(lines.items()), suspects=[one.reference for one in self.suspects(*IN_DOUBT)])
 
-    def _questions(self, *states: LineState) -> list[tuple[tuple[str, str, int], int]]:
+    def _questions(self, *states: LineState) -> list[tuple[Question, int]]:
         """Return the question and the number of each line with one of these states."""
-        pairs = zip(self.lines, self.rows, strict=True)
-        asked = ((line, row) for line, row in pairs if line.state in states)
-        return [(line.earlier.question(row), line.payment.line) for line, row in asked if line.earlier]
+        return [
+            (line.earlier.question(row), line.payment.line)
+            for line, row in zip(self.lines, self.rows, strict=True)
+            if line.state in states and line.earlier
+        ]
 
     def last_block(self) -> int:
         """Return the highest block with a payment of the table; 0 if there is none."""
