@@ -22,7 +22,7 @@ TESTS_node := $(addprefix tests/,node live chain store gossip deploy rpc ledgers
 TESTS_web := tests/webapp
 TESTS_rest := tests/ $(addprefix --ignore=,$(foreach area,$(filter-out rest,$(AREAS)),$(TESTS_$(area))))
 # The outside programs of the slow tests, and those that the long tests of each area add; `.ci/programs` gets them.
-PROGRAMS := chromium restic caddy openssl ip nft
+PROGRAMS := chromium restic caddy openssl ip nft python3.15
 SERVER_PROGRAMS := prometheus promtool nginx docker-compose systemd-analyze
 PROGRAMS_cli := etcd
 PROGRAMS_node := belenios-tool

@@ -14,9 +14,11 @@ from raclette.deploy.state_import import imported
 from raclette.dev.plan import Plan
 from raclette.dev.start import StartOptions, start
 from raclette.engine.contract import Draft
+from raclette.ledgers import make_ledger
 from raclette.ledgers.evm.block_hashes import HISTORY, HISTORY_CODE
 from raclette.ledgers.evm.forks import Fork
 from raclette.live.stopped_node import stopped_node
+from raclette.primitives.errors import ConfigError
 from raclette.primitives.signing import Ed25519Signer
 
 
@@ -74,3 +76,15 @@ def test_stored_development_chain_opens_with_its_options_whatever_fork_is_the_ne
         assert len(dev.mine_idle(100)) == 100
         assert dev.head.state_root == head.state_root
         assert list(dev.chain.verify(sides=False)) == []
+
+
+def test_genesis_reads_the_digits_of_unicode_16():
+    """Stored chains may have them. U+11F51 is a 1 of Unicode 15, and U+11DE1 one of Unicode 17."""
+
+    def state_with(digit):
+        ledger = make_ledger("evm", {"fork": {"cancunTime": 0, f"bpo{digit}Time": 0}}, chain_id=7)
+        return ledger.genesis({"0x" + "77" * 20: {"code": "0x00", "storage": {"0x0": digit}}})
+
+    assert state_with("\U00011f51") == state_with("1")
+    with pytest.raises(ConfigError):
+        state_with("\U00011de1")

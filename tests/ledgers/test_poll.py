@@ -20,9 +20,9 @@ from raclette.lab.mutants import find_mutant
 from raclette.ledgers.poll import POLL_ADDRESS, Commit, Enrol, Poll, Vote, commitment, execution, sign_action
 from raclette.ledgers.poll.actions import Reveal, decode_action, encode_action, gas_for
 from raclette.ledgers.poll.limits import CHOICES_MAX, VOTERS_PER_ACTION_MAX
-from raclette.ledgers.poll.lookalikes import visual_form
 from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
+from raclette.primitives.lookalikes import visual_form
 from raclette.primitives.rlp import encode
 from raclette.primitives.signing import Ed25519Signer
 
@@ -497,6 +497,22 @@ def test_poll_refuses_choices_that_look_the_same(twin: str) -> None:
     World(everyScript=True).ask(ALICE, opening(choices=choices))
     with pytest.raises(ConfigError, match=r"look the same|is blank"):
         World({**DINNER, "choices": ["Ann", twin]}, rules=2, everyScript=True)
+
+
+@pytest.mark.parametrize(
+    "twins",
+    [("x\U0001e08f\u0334", "x\u0334\U0001e08f"), ("a\U0001e08f\u200d\u0323", "\u0430\u0323\U0001e08f")],
+    ids=["order", "order, joiner and script"],
+)
+def test_mempool_refuses_choices_that_differ_only_in_later_marks_but_a_block_may_have_them(twins) -> None:
+    action = opening(choices=tuple(text.encode() for text in twins))
+    world = World(rules=2, everyScript=True, keepFailed=True)
+    transaction = world.ask(ALICE, action)
+    with pytest.raises(Refused, match="look the same"):
+        world.poll.admit(transaction, world.state)
+    assert world.block(transaction).receipts[0].succeeded
+    older = World(everyScript=True)
+    assert older.poll.admit(older.ask(ALICE, action), older.state).futile is None
 
 
 def test_choices_of_other_scripts_ligatures_and_signs_look_the_same() -> None:

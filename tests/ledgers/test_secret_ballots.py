@@ -439,3 +439,18 @@ def test_queries_are_paged(monkeypatch: pytest.MonkeyPatch) -> None:
     assert hall.ask("voters", 10**30) == {"entries": [], "next": None}
     with pytest.raises(Misuse, match="a number from 0"):
         hall.ask("voters", -1)
+
+
+@pytest.mark.parametrize("ledger", ["poll", "community"])
+def test_mempool_refuses_answers_and_trustees_that_differ_only_in_later_marks(ledger):
+    twins = ("x\U0001e08f\u0334", "x\u0334\U0001e08f")
+    trustees = tuple((name, link) for name, (_, link) in zip(twins, trustees_of(2), strict=True))
+    hall = Hall(ledger)
+    for action in (
+        announcement(questions=(CHAIR, Question("Vice?", twins))),
+        announcement(trustees=trustees),
+        Restart(NAME, 1, trustees),
+    ):
+        transaction = hall.sign(ORGANISER, action)
+        with pytest.raises(Refused, match="look the same"):
+            hall.ledger.admit(transaction, hall.now_state)

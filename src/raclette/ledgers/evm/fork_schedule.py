@@ -15,6 +15,7 @@ from raclette.chain.foreign_genesis import respelled
 from raclette.chain.genesis import quantity
 from raclette.ledgers.evm.forks import Fork
 from raclette.primitives.errors import ConfigError
+from raclette.primitives.printable import is_printable
 from raclette.primitives.spelling import did_you_mean
 
 # Oldest fork first: `timetable_of` checks the activations against this order.
@@ -87,7 +88,7 @@ def timetable_of(config: Any) -> ForkSchedule:
     # Each key's block number or Unix time. `quantity` parses a number, and names the setting if it is invalid.
     starts = {key: quantity(config[key], f"config.{key}") for key in _FORK_BY_KEY if config.get(key) is not None}
     for key in config:
-        if key not in _FORK_BY_KEY and key != _MERGE_KEY and not _IGNORED_KEYS.fullmatch(key):
+        if key not in _FORK_BY_KEY and key != _MERGE_KEY and not (_IGNORED_KEYS.fullmatch(key) and is_printable(key)):
             suggestion = did_you_mean(key, _FORK_BY_KEY)
             raise ConfigError(f"config.{key} is unknown; {suggestion}accepted: {', '.join(_FORK_BY_KEY)}")
     # Each fork's (first block number, first timestamp), with 0 for the one that its key does not give.

@@ -24,7 +24,7 @@ PARAMETERS = (
     "organisers",
     "keepFailed",  # flag: a failed action is included and uses its nonce, so that it does not block the sender
     "idleSeconds",
-    "everyScript",  # flag: texts need not pass `str.isprintable`, which rejects characters that some languages need
+    "everyScript",  # flag: texts need not be printable in Unicode 16; some languages need other characters
     "rules",
     "secretBallots",
     "deadlineBlocks",  # flag: an election that closes at a time needs one block per phase, not one every `idleSeconds`

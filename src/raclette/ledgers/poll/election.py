@@ -19,10 +19,11 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from raclette.ledgers.poll.limits import CHOICE_BYTES_MAX, CHOICES_MAX, NEVER, QUESTION_BYTES_MAX, TIME_MAX
-from raclette.ledgers.poll.lookalikes import visual_form
 from raclette.ledgers.poll.results import result_of
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
+from raclette.primitives.lookalikes import strict_visual_form, visual_form
+from raclette.primitives.printable import is_printable
 from raclette.primitives.spelling import name_meant, quoted
 from raclette.primitives.text import STEERING
 
@@ -114,6 +115,19 @@ def check_choices(choices: Sequence[bytes], noun: str = "choice") -> None:
         by_shape[shape] = text
 
 
+def check_marks(texts: Sequence[str]) -> None:
+    """Raise Refused if two texts look alike although `check_choices` tells them apart, by marks newer than Unicode 3.2.
+
+    Only the mempool applies this. Releases up to 0.27 refuse a block with such texts if their Python knows the marks.
+    So nodes must not propose one, but stored chains may have one.
+    """
+    by_shape: dict[str, str] = {}
+    for text in texts:
+        first = by_shape.setdefault(strict_visual_form(text), text)
+        if first != text and visual_form(first) != visual_form(text):
+            raise Refused("bad-election", f"{first!a} and {text!a} look the same; change one of them")
+
+
 def check_text(text: bytes, bytes_max: int, what: str) -> None:
     """Raise Refused unless `text` is one line of UTF-8 with 1 to `bytes_max` bytes."""
     if not 0 < len(text) <= bytes_max:
@@ -125,13 +139,13 @@ def check_text(text: bytes, bytes_max: int, what: str) -> None:
 
 
 def check_printable(election: Election) -> None:
-    """Raise Refused if the question or a choice fails `str.isprintable`.
+    """Raise Refused if the question or a choice is not printable in Unicode 16.
 
-    This rule applies to chains without the genesis parameter `everyScript`. It rejects letters newer than this Python's
-    Unicode tables, and the invisible joiners that some scripts need.
+    This rule applies to chains without the genesis parameter `everyScript`. It rejects newer letters, and
+    the invisible joiners that some scripts need.
     """
     for text in (election.question, *election.choices):
-        if not text.decode().isprintable():
+        if not is_printable(text.decode()):
             raise Refused("bad-election", f"{text.decode()!r} has characters that this chain does not allow")
 
 

@@ -31,8 +31,8 @@ added. The following are off if absent, so that existing chains keep their behav
   and blocks the sender's later transactions.
 - "idleSeconds": 1. While an election waits for a height or time, blocks come at least this often
   (`node.consensus.idle`). Otherwise an idle chain never reaches it.
-- "everyScript": true. Texts may contain any character except terminal controls. Otherwise validity depends on Python's
-  Unicode version, and nodes may disagree.
+- "everyScript": true. Texts may contain any character except terminal controls. Otherwise they must be printable
+  in Unicode 16, which excludes joiners and newer letters.
 - "rules": 3. The version of the election rules. Version 1 allows 1,000 elections in total. From 2, the limit counts
   unclosed elections per organiser, look-alike choices are refused, and a tally cannot overwrite an account. From 3, a
   transaction can open a timed election.
@@ -69,7 +69,7 @@ from raclette.ledgers.poll.config import (
     read_secret_ballots,
 )
 from raclette.ledgers.poll.deadlines import read_deadlines, start_deadlines
-from raclette.ledgers.poll.election import check_choices, check_printable
+from raclette.ledgers.poll.election import check_choices, check_marks, check_printable
 from raclette.ledgers.poll.execution import begin, find_obstacle, perform
 from raclette.ledgers.poll.limits import NEVER
 from raclette.ledgers.poll.organisers import check_organisers_named_once, set_first_organisers, update_organisers
@@ -87,7 +87,7 @@ from raclette.ledgers.poll.records import (
     read_time,
     write_height,
 )
-from raclette.ledgers.poll.secret.actions import Cast, Correction, SecretAction
+from raclette.ledgers.poll.secret.actions import Announce, Cast, Correction, Restart, SecretAction
 from raclette.ledgers.poll.secret.execution import perform_secret
 from raclette.ledgers.poll.secret.queries import SECRET_QUERIES
 from raclette.ledgers.poll.secret.rules import is_invited, pending_check, secret_obstacle
@@ -120,6 +120,16 @@ def cautions(parameters: Mapping[str, Any]) -> Iterator[str]:
         )
     elif read_rules(parameters) < 3:
         yield "rules 2: elections close at a height, so load shortens them; a new chain with 3 closes them at a time"
+
+
+def _distinct_texts(action: Action | SecretAction) -> Iterator[Sequence[str]]:
+    """Yield each list of the action's texts in which no two may look alike."""
+    if isinstance(action, Open):
+        yield [choice.decode() for choice in action.election.choices]
+    if isinstance(action, Announce):
+        yield from (question.answers for question in action.questions)
+    if isinstance(action, Announce | Restart):
+        yield [name for name, _ in action.trustees]
 
 
 # Queries of the ledger's parameters, not of its state.
@@ -261,6 +271,9 @@ class Poll(Accounts):
         """
         detail: EthereumTransaction = transaction.detail
         next_nonce = self.next_nonce(transaction, state)  # raises Refused if the transaction's nonce is used
+        if self._rules >= 2 and detail.to == POLL_ADDRESS:
+            for texts in _distinct_texts(decode_action(detail.data, transaction.sender)):
+                check_marks(texts)
         if self.permission_rules is not None:
             self.permission_rules.check(transaction, state)
         obstacle = self._obstacle(transaction, state, read_height(state) + 1)

@@ -1,11 +1,17 @@
 """Normalisation of text to detect look-alike choices, with equal results under every Python version.
 
-It uses Unicode 3.2, which Python keeps beside the newest version, and the tables here. Never change it: it decides
-which blocks are valid.
+It uses Unicode 3.2, which Python keeps beside the newest version, and the tables here. `ucd_3_2_0.normalize` still
+reorders and composes later characters by the running Python's tables. So it gets only characters of a fixed version of
+Unicode, whose normalisation no later version may change. Never change this module: it decides which blocks are valid.
 """
 
 import re
+from collections.abc import Callable
+from itertools import groupby
+from typing import Literal
 from unicodedata import ucd_3_2_0
+
+from raclette.primitives.printable import is_printable
 
 # Unicode's Default_Ignorable_Code_Point: without width, or shown as nothing.
 _INVISIBLE = re.compile(
@@ -54,4 +60,19 @@ def visual_form(text: str) -> str:
     """Return a form that is equal for look-alike texts, and empty for a blank text."""
     visible = _SPACES.sub(" ", _INVISIBLE.sub("", text)).strip(" ")
     # Decompose first, so that the base letter of an accented character is translated too.
-    return ucd_3_2_0.normalize("NFC", ucd_3_2_0.normalize("NFD", visible).translate(_CONFUSABLES))
+    return _normalise("NFC", _normalise("NFD", visible, _is_in_unicode_3_2).translate(_CONFUSABLES), _is_in_unicode_3_2)
+
+
+def strict_visual_form(text: str) -> str:
+    """Return `visual_form` with the marks up to Unicode 16 ordered and composed too, so that more texts are equal."""
+    return _normalise("NFC", visual_form(text), is_printable)
+
+
+def _is_in_unicode_3_2(character: str) -> bool:
+    return ucd_3_2_0.category(character) != "Cn"
+
+
+def _normalise(form: Literal["NFC", "NFD"], text: str, is_known: Callable[[str], bool]) -> str:
+    """Normalise each run of known characters, and leave the others in their places."""
+    runs = ((known, "".join(run)) for known, run in groupby(text, is_known))
+    return "".join(ucd_3_2_0.normalize(form, run) if known else run for known, run in runs)
