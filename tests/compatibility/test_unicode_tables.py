@@ -19,7 +19,7 @@ from raclette.chain.block import Block
 from raclette.chain.rewards import decode_reward
 from raclette.ledgers import BUILT_IN
 from raclette.primitives.errors import Refused
-from raclette.primitives.printable import is_printable
+from raclette.primitives.frozen_unicode import is_printable
 
 PACKAGE = Path(raclette.__file__).parent
 # These find modules and cache machine code. They see no transaction.
@@ -38,7 +38,7 @@ HARMLESS = {
     },
     "the text is a constant in ASCII": {
         "ledgers/evm/precompiles/blake2f.py:SIGMA": "int",
-        "primitives/printable.py:_RUN_ENDS": "int split",
+        "primitives/frozen_unicode.py:_RUN_ENDS": "int",
     },
     "the result counts only for text that is checked to be ASCII": {
         "chain/genesis.py:quantity": "int isalnum isdecimal",
@@ -46,10 +46,10 @@ HARMLESS = {
         "ledgers/bank/directory.py:_key_bytes": "isalnum",
         "ledgers/community/treasury/actions.py:parse_action": "int",
         "ledgers/evm/abi/types.py:parse_type": "int",
+        "primitives/frozen_unicode.py:is_printable": "isprintable",
         "primitives/keys.py:_from_icap": "int",
         "primitives/keys.py:parse_address": "isdecimal islower isupper",
         "primitives/keys.py:parse_addresses": "islower",
-        "primitives/printable.py:is_printable": "isprintable",
     },
     "`check_contribution` accepts only the spelling that it prints itself": {
         "ledgers/poll/belenios/proofs.py:proof_of": "int",
@@ -75,8 +75,8 @@ HARMLESS = {
         "ledgers/evm/fork_schedule.py:_IGNORED_KEYS": r"\d IGNORECASE",
         "ledgers/evm/fork_schedule.py:fork_called": "lower strip",
         "ledgers/evm/ledger.py:_parse_word": "int isalnum",
-        "primitives/lookalikes.py:_is_in_unicode_3_2": "ucd_3_2_0",
-        "primitives/lookalikes.py:_normalise": "ucd_3_2_0",
+        "primitives/frozen_unicode.py:_is_in_unicode_3_2": "ucd_3_2_0",
+        "primitives/frozen_unicode.py:_normalise": "ucd_3_2_0",
         "primitives/spelling.py:parse_hex": "lower",
     },
     "a newer Python accepts more spellings of what it then ignores in a genesis file": {
@@ -115,7 +115,7 @@ def test_ledger_asks_pythons_tables_only_where_it_is_harmless(ledger_name):
     harmless = {(place, use) for group in HARMLESS.values() for place, uses in group.items() for use in uses.split()}
     found = find_table_uses(functions, PACKAGE)
     new = {(place, use) for place, uses in found.items() for use in uses if not place.startswith(NO_RULES)} - harmless
-    assert sorted(new) == [], "use ASCII or `primitives.printable`, or add the use to HARMLESS with its reason"
+    assert sorted(new) == [], "use ASCII or `primitives.frozen_unicode`, or add the use to HARMLESS with its reason"
 
 
 @needs("python3.15")

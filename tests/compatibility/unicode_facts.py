@@ -8,8 +8,7 @@ import sys
 import unicodedata
 from hashlib import sha256
 
-from raclette.primitives.lookalikes import strict_visual_form, visual_form
-from raclette.primitives.printable import is_printable
+from raclette.primitives.frozen_unicode import is_printable, strict_visual_form, visual_form
 
 PLANE = 0x10000
 

@@ -21,8 +21,8 @@ from raclette.ledgers.poll import POLL_ADDRESS, Commit, Enrol, Poll, Vote, commi
 from raclette.ledgers.poll.actions import Reveal, decode_action, encode_action, gas_for
 from raclette.ledgers.poll.limits import CHOICES_MAX, VOTERS_PER_ACTION_MAX
 from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused
+from raclette.primitives.frozen_unicode import visual_form
 from raclette.primitives.keys import AccountKey, checksum_address
-from raclette.primitives.lookalikes import visual_form
 from raclette.primitives.rlp import encode
 from raclette.primitives.signing import Ed25519Signer
 

@@ -15,7 +15,7 @@ from raclette.chain.foreign_genesis import respelled
 from raclette.chain.genesis import quantity
 from raclette.ledgers.evm.forks import Fork
 from raclette.primitives.errors import ConfigError
-from raclette.primitives.printable import is_printable
+from raclette.primitives.frozen_unicode import is_printable
 from raclette.primitives.spelling import did_you_mean
 
 # Oldest fork first: `timetable_of` checks the activations against this order.

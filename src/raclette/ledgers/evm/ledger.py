@@ -66,9 +66,9 @@ from raclette.ledgers.evm.tokens import token_mentions
 from raclette.ledgers.permissions import PERMISSIONS, enforces_permissions, first_permissions
 from raclette.primitives import rlp
 from raclette.primitives.errors import CodeUnavailable, ConfigError, DecodeError, InvalidBlock, Refused
+from raclette.primitives.frozen_unicode import is_printable
 from raclette.primitives.hashing import HASH_BYTES, keccak256
 from raclette.primitives.keys import checksum_address
-from raclette.primitives.printable import is_printable
 from raclette.primitives.rlp import int_to_bytes
 from raclette.primitives.spelling import did_you_mean, parse_hex
 
@@ -567,8 +567,7 @@ def _parse_word(value: Any, path: str) -> int:
             number = int(digits or "0", 16)
         except ValueError:
             number = -1  # not hex: leave the verdict and the error message to `quantity`
-        # `isalnum` rules out the signs, spaces and underscores that `int` accepts. Both take the digits of every
-        # script that Python knows, which `is_printable` limits to Unicode 16.
+        # `isalnum` rules out the signs, spaces and underscores that `int` accepts, and `is_printable` new digits.
         if len(digits) <= 2 * HASH_BYTES and number >= 0 and digits.isalnum() and is_printable(digits):
             return number
     return quantity(value, path)

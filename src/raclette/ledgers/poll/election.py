@@ -21,9 +21,8 @@ from typing import NamedTuple
 from raclette.ledgers.poll.limits import CHOICE_BYTES_MAX, CHOICES_MAX, NEVER, QUESTION_BYTES_MAX, TIME_MAX
 from raclette.ledgers.poll.results import result_of
 from raclette.primitives.errors import Refused
+from raclette.primitives.frozen_unicode import is_printable, strict_visual_form, visual_form
 from raclette.primitives.hashing import keccak256
-from raclette.primitives.lookalikes import strict_visual_form, visual_form
-from raclette.primitives.printable import is_printable
 from raclette.primitives.spelling import name_meant, quoted
 from raclette.primitives.text import STEERING
 
