@@ -688,3 +688,27 @@ def test_table_with_a_wrong_row_sends_nothing(shell, people, tmp_path, monkeypat
         refused = pay(shell)
         assert (refused.code, town.backend.head.number) == (code, 0), refused.err
         assert message in " ".join(refused.err.split())
+
+
+def list_june_with_a_wage_paid_by_hand(shell, monkeypatch):
+    """Pay May's table without ids. In June, pay its first row by hand, and let `--again` list that row."""
+    Path("wages.csv").write_text(f"{PAYEES[0]},1\n{PAYEES[1]},2")
+    assert pay(shell).code == 0
+    let_a_month_pass(monkeypatch)
+    assert shell("send", PAYEES[0], "1").code == 0
+    assert pay(shell, "--again").code == REFUSED
+
+
+@on_bank
+@pytest.mark.parametrize("lines", ["all", "1"])
+def test_skip_alone_pays_the_rows_that_the_listing_has_shown_as_unpaid(chain, shell, monkeypatch, lines):
+    list_june_with_a_wage_paid_by_hand(shell, monkeypatch)
+    assert (pay(shell, "--skip-doubtful", lines).code, balances(shell)[:2]) == (0, [2, 4])
+
+
+@on_bank
+def test_again_answers_no_listing_that_a_report_of_the_last_round_has_followed(chain, shell, monkeypatch):
+    list_june_with_a_wage_paid_by_hand(shell, monkeypatch)
+    assert "add --again" in " ".join(pay(shell).err.split())
+    assert (pay(shell, "--again").code, balances(shell)[:2]) == (REFUSED, [2, 2])
+    assert (pay(shell, "--skip-doubtful", "all").code, balances(shell)[:2]) == (0, [2, 4])

@@ -25,7 +25,7 @@ IN_DOUBT: tuple[LineState, ...] = ("doubtful", "id taken", "unconfirmed")
 DONE: tuple[LineState, ...] = ("paid", "paid before", "skipped")
 # What the user's options mean for a line in doubt:
 # - answered: it was listed before, and the options skip or pay it.
-# - bygone: its payment is of a past table, so that `again` pays it without a listing.
+# - bygone: its payment is of a past table, so that `again` pays it, or a skip that answers the listing of `again`.
 # - moved: it was listed under another number than it has now.
 # - open: it must be listed, or listed again.
 type Reply = Literal["answered", "bygone", "moved", "open"]
@@ -162,13 +162,15 @@ class TablePlan:
                 f"this wallet has paid the table before, in blocks that the node lacks. {note} Nothing was sent now. "
                 "Wait until it has caught up, or use another node",
             )
+        was_reported = self.finished_at() is not None or self._old_name in map(table_of_old_row, self._log.reported)
         # A skip alone answers the doubts that `again` has raised about the next round, and must not be overlooked.
         next_id = table_id(rounds.name(number + 1))
-        is_answer = bool(self.answers.skipped) and any(question.id == next_id for question in self._log.listed)
-        if not (again or (is_answer and self.finished_at() is not None)) or not self.is_done():
+        is_next_listed = any(question.id == next_id for question in self._log.listed)
+        if not (again or (is_next_listed and self.answers.skipped and was_reported)) or not self.is_done():
+            if is_next_listed:  # this round's report advises `again`, which the user will not mean as an answer
+                self._log.append(withdrawn=next_id)
             return
-        reported_by_old_release = any(table_of_old_row(one) == self._old_name for one in self._log.reported)
-        if self.finished_at() is None and not reported_by_old_release:
+        if not was_reported:
             raise Refused(
                 "repeated-late",
                 f"the table was paid up to block {self.last_block():,}, perhaps by an interrupted run of this command. "
@@ -316,8 +318,10 @@ class TablePlan:
                 lines["open"].append(line)
             elif was_asked and (may_repeat or number in answers.skipped):
                 lines["answered"].append(line)
+            elif earlier in of_past_tables and (may_repeat or (question in log.passed and not self.is_stale)):
+                lines["bygone"].append(line)
             else:
-                lines["bygone" if may_repeat and earlier in of_past_tables else "open"].append(line)
+                lines["open"].append(line)
         return lines
 
     def _answer(self, of_past_tables: Container[Paid]) -> None:
@@ -362,7 +366,11 @@ class TablePlan:
         lines = dict[Question, list[int]]()  # equal rows share a question
         for question, number in self._questions(*IN_DOUBT, "skipped"):
             lines.setdefault(question, []).append(number)
-        self._log.append(listed=list(lines.items()), suspects=[one.reference for one in self.suspects(*IN_DOUBT)])
+        self._log.append(
+            listed=list(lines.items()),
+            suspects=[one.reference for one in self.suspects(*IN_DOUBT)],
+            passed=[question for question, _ in self._questions("not paid")],
+        )
 
     def _questions(self, *states: LineState) -> list[tuple[Question, int]]:
         """Return the question and the number of each line with one of these states."""
