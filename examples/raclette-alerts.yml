@@ -145,6 +145,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has other final blocks than its peers"
           description: "See `raclette docs troubleshooting#nodes-have-different-final-blocks`."
+      - alert: RacletteResultsDiffer
+        expr: raclette_condition{name="results-differ"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} gets other results for a block than its peers"
+          description: "See `raclette docs upgrade#when-results-differ`."
       - alert: RacletteForkedPeer
         expr: raclette_condition{name="forked-peer"} == 1
         for: 1m

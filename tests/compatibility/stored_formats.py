@@ -13,6 +13,8 @@ from raclette.chain.compact import encode_short_ids
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
 from raclette.chain.presets import sample_key
+from raclette.chain.receipt import Receipt
+from raclette.chain.results import Results
 from raclette.chain.validator_registry import Member
 from raclette.gossip.events import Topic, Verb
 from raclette.ledgers.data import sign_entry
@@ -30,12 +32,14 @@ from raclette.primitives.hashing import sha256
 from raclette.protocols.ballot.phases import leader_of
 from raclette.protocols.ballot.weights import register_of
 from raclette.protocols.committee import Committee
+from raclette.protocols.mysticeti.sealed_branch import SealedBranch
 from raclette.protocols.nakamoto.message import BlockAnnouncement
 from raclette.protocols.nakamoto.message import encode as encode_block
 from raclette.protocols.senate.lottery import make_ticket
 
 A, B, C, D, E = (sha256(bytes([number])) for number in range(5))
 GENESIS = {"config": {"chainId": 7, "protocol": "nakamoto", "ledger": "data"}}
+RESULTS = Results((Receipt(True, 5), Receipt(False, 9, type=2)), {A: B, C: None})
 HEADER = Header(
     parent_hash=A,
     number=11,
@@ -67,6 +71,8 @@ def node_frames(decode_transaction):
         ("headers", wire.Headers(request=4, items=((HEADER, b""),)), wire.encode_headers),
         ("get bodies", wire.GetBodies(request=5, hashes=(A, B)), wire.encode_get_bodies),
         ("bodies", wire.Bodies(request=6, items=((A, raws), (B, ()))), wire.encode_bodies),
+        ("get results", wire.GetBodies(request=7, hashes=(), results_of=C), wire.encode_get_bodies),
+        ("results", wire.Bodies(request=8, items=(), results=RESULTS.encode()), wire.encode_bodies),
         ("get missing", wire.GetBlockTransactions(block_hash=A, indexes=(2, 5)), wire.encode_get_block_transactions),
     ):
         yield name, content, encode(content)
@@ -131,6 +137,7 @@ def encodings():
     yield "peer record", record.signed(SIGNERS[0]).to_wire().SerializeToString()
     yield "leave", leave_digest(chain_id=7, node_id=A, sequence=4)
     yield "score", _Record(points=2, since=3, banned_until=4, bans=5).encode()
+    yield "sealed branch", SealedBranch(floor=2, number=3, block_hash=A).encode()
     yield "genesis with defaults", Genesis(protocol="pbft", ledger="bank").digest
 
 

@@ -33,7 +33,8 @@ ADD_ONE = "add a run: see 'Stored runs of protocols' in docs/project/testing.md"
 # Parts of other messages, and messages without an encoding of their own.
 NEVER_SENT = {Decision, Ref, Note, Closed, Reset, Synced}
 # Mysticeti keeps no notes of the kit, and hybrid prunes its archive only after thousands of blocks.
-UNSTORED_RECORDS = {"mysticeti": {b"kept/"}, "hybrid": {b"~archive/snail/first"}}
+# The record `sealed` needs a custom ledger; `stored_formats.py` has its sample.
+UNSTORED_RECORDS = {"mysticeti": {b"kept/", b"sealed"}, "hybrid": {b"~archive/snail/first"}}
 
 pytestmark = pytest.mark.slow
 read = cache(stored_runs.read)

@@ -65,7 +65,7 @@ def test_rule_that_changes_a_variable_gets_a_warning(true_runs, capsys):
     assert "must change no variable" in capsys.readouterr().err
 
 
-def test_edited_or_renamed_rule_is_not_called_damage(tmp_path):
+def test_chain_opens_under_an_edited_rule_but_not_under_a_renamed_one(tmp_path):
     most, store = 9, MemoryStore()
 
     def rule(record, past):
@@ -79,12 +79,9 @@ def test_edited_or_renamed_rule_is_not_called_damage(tmp_path):
     with Peer("ann", chain=chain, folder=tmp_path), pytest.raises(StoreRefused, match="close an earlier Peer"):
         Peer("ann", valid=rule, folder=tmp_path)
     most = 5
-    for reopen in (lambda: Peer("ann", valid=rule, folder=tmp_path), lambda: Blockchain(valid=rule, store=store)):
-        with pytest.raises(StoreRefused, match=r"is intact, .* restore the former rule"):
-            reopen()
+    assert Blockchain(valid=rule, store=store).get_data() == chain.get_data()
     with pytest.raises(StoreRefused, match="the rule's name"):
         Peer("ann", valid=renamed, folder=tmp_path)
-    most = 9
     with Peer("ann", valid=rule, folder=tmp_path) as ann:
         assert ann.get_data() == chain.get_data()
 

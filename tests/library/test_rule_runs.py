@@ -142,17 +142,17 @@ def test_rule_sees_chain_and_valid_pending_values_after_any_history(seed):
             continue  # the rule forbids the relayed or mined value
 
 
-def test_loading_runs_the_rule_once_for_each_record(tmp_path):
+def test_loading_runs_the_rule_once_for_each_record_and_reopening_never(tmp_path):
     rule, runs = counting_rule()
     chain = mined(rule)
-    for load in (
-        lambda: Blockchain.load_json(chain.to_json(), valid=rule),
-        lambda: Peer("ann", chain=chain, folder=tmp_path).close(),
-        lambda: Peer("ann", valid=rule, parameters=CHEAP, folder=tmp_path).close(),
+    for load, records in (
+        (lambda: Blockchain.load_json(chain.to_json(), valid=rule), 40),
+        (lambda: Peer("ann", chain=chain, folder=tmp_path).close(), 40),
+        (lambda: Peer("ann", valid=rule, parameters=CHEAP, folder=tmp_path).close(), 0),
     ):
         runs.clear()
         load()
-        assert runs == Counter(range(40))
+        assert runs == Counter(range(records))
 
 
 def test_verified_block_does_not_vouch_for_another_body():

@@ -16,7 +16,7 @@ from raclette.live import health_monitor
 from raclette.live.host import LiveHost
 from raclette.live.metrics import HostCollector
 from raclette.node.health.condition_rules import RULES, is_late_only_by_own_clock
-from raclette.node.health.conditions import Facts, Fork
+from raclette.node.health.conditions import Dispute, Facts, Fork
 from raclette.node.node import Node, NodeConfig
 from raclette.node.view import HeightEvidence, NodeView
 from raclette.primitives.errors import StoreDamaged
@@ -65,6 +65,7 @@ WRONG: dict[str, dict[str, Any]] = {
     "clock-off": {"clock_offset": -600 * SECOND},
     "lost-blocks": {"height_before": 200},
     "forked": {"is_forked": True},
+    "results-differ": {"dispute": Dispute(200, "results-differ", "state-root", at=0)},
     "forked-peer": {"fork": Fork(2, (IDS[1],), prevails=False)},
     "behind": {"highest": 900},
     "joining": {"heard": False},

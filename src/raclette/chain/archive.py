@@ -3,7 +3,7 @@
 Only the state after one block, the *base*, is stored whole. The *tree* consists of the following blocks: the
 canonical ones (on the head's branch) above the base, and the side branches. The tables are:
 
-- HEADERS, BODIES and RECEIPTS, by block hash.
+- HEADERS, BODIES and RECEIPTS, by block hash. With users' code, RECEIPTS also has the blocks' `results`.
 - CERTIFICATES: block hash -> the consensus protocol's proof for the block, such as a quorum's signatures.
 - UNDO: block hash -> the reward that it paid and the state values that it overwrote, so that the base can move back.
 - CANONICAL: block number -> hash. INDEX: transaction hash -> its block and position.
@@ -51,6 +51,7 @@ HISTORY_KEY = b"chain/history"
 FIRST_BLOCK_KEY = b"chain/first"
 # Followed by number (8 bytes) and hash: a block of the tree. The value is the reward it paid.
 TREE_PREFIX = b"tree/"
+RESULTS_SUFFIX = b"/results"
 HASH_BYTES = 32
 # The most decoded headers in the cache, at about 1.5 KiB each. Consensus protocols often read recent ancestors.
 HEADERS_CACHED_MAX = 2048
@@ -64,6 +65,11 @@ def number_key(number: int) -> bytes:
 def tree_key(header: Header) -> bytes:
     """Return the META key of a block in the tree."""
     return TREE_PREFIX + number_key(header.number) + header.hash
+
+
+def results_key(block_hash: bytes) -> bytes:
+    """Return the RECEIPTS key of a block's `results`."""
+    return block_hash + RESULTS_SUFFIX
 
 
 def damaged(table: Table, key: bytes, what: str) -> StoreDamaged:
@@ -106,7 +112,8 @@ class Archive:
         self.store = store
         self._headers: OrderedDict[bytes, Header] = OrderedDict()
 
-    def _read_decoded[T](self, table: Table, key: bytes, decode: Callable[[bytes], T]) -> T | None:
+    def read_decoded[T](self, table: Table, key: bytes, decode: Callable[[bytes], T]) -> T | None:
+        """Return a decoded row, or None. Raises StoreDamaged."""
         data = self.store.get(table, key)
         if data is None:
             return None
@@ -121,7 +128,7 @@ class Archive:
         if header is not None:
             self._headers.move_to_end(block_hash)
             return header
-        header = self._read_decoded(Table.HEADERS, block_hash, Header.decode)
+        header = self.read_decoded(Table.HEADERS, block_hash, Header.decode)
         if header is not None:
             if header.hash != block_hash:
                 if self.store.get(Table.META, BORROWED_KEY) != header.hash:
@@ -149,7 +156,7 @@ class Archive:
 
     def block(self, header: Header) -> Block:
         """Return the block of a stored header. Raises StoreDamaged."""
-        body = self._read_decoded(Table.BODIES, header.hash, Block.decode_body)
+        body = self.read_decoded(Table.BODIES, header.hash, Block.decode_body)
         if body is None:
             raise damaged(Table.BODIES, header.hash, "missing")
         return Block(header, body)
@@ -160,7 +167,7 @@ class Archive:
 
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
         """Return the receipts of a block that has been canonical, or None."""
-        return self._read_decoded(Table.RECEIPTS, block_hash, decode_receipts)
+        return self.read_decoded(Table.RECEIPTS, block_hash, decode_receipts)
 
     def canonical(self, number: int) -> bytes | None:
         """Return the canonical block hash at `number`, or None."""
@@ -203,7 +210,7 @@ class Archive:
 
     def undo(self, block_hash: bytes) -> tuple[Reward, Changes] | None:
         """Return the reward and overwritten values of a block at or below the base, or None if pruned."""
-        return self._read_decoded(Table.UNDO, block_hash, decode_undo)
+        return self.read_decoded(Table.UNDO, block_hash, decode_undo)
 
     def tree(self) -> list[tuple[Header, Reward]]:
         """Return (header, reward) of every block of the tree, by number."""
@@ -221,6 +228,7 @@ class Archive:
         """Delete all records of a side block."""
         for table in (Table.HEADERS, Table.BODIES, Table.RECEIPTS, Table.CERTIFICATES):
             batch.delete(table, header.hash)
+        batch.delete(Table.RECEIPTS, results_key(header.hash))
         batch.delete(Table.META, tree_key(header))
         self._headers.pop(header.hash, None)
 

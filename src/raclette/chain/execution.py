@@ -10,19 +10,22 @@ next state root. Both are in-memory changes on top of the *base*, the block whos
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fractions import Fraction
 from functools import partial
+from itertools import compress
 from typing import Protocol
 
 from raclette.chain.block import Block
 from raclette.chain.header import EMPTY_UNCLES_HASH, EXTRA_DATA_BYTES_MAX, Header
 from raclette.chain.last_stake import LAST_STAKE, ending_transaction, has_stake
 from raclette.chain.ledger import BlockContext, Executed, Execution, Ledger, Transaction, optional_members
+from raclette.chain.ledger_loop import run_in_order
 from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool_lanes import lane_key
 from raclette.chain.next_block_fees import terms_after
-from raclette.chain.receipt import bloom_of_receipts
+from raclette.chain.receipt import Receipt, bloom_of_receipts
+from raclette.chain.results import Results
 from raclette.chain.rewards import Reward, own_part, pay_others
 from raclette.chain.roots import ordered_root
 from raclette.chain.state import Changes, StateJournal, StateLayer
@@ -103,6 +106,17 @@ class _Candidates:
         hashes = {transaction.hash for transaction in unused}
         self._read = [transaction for transaction in self._read if transaction.hash not in hashes]
         self._blocked_lanes.update(map(lane_key, unused))
+
+
+def _check_receipts(header: Header, receipts: Sequence[Receipt]) -> None:
+    if not _proves(header, receipts):
+        raise InvalidBlock("receipts-root", "execution gives other receipts")
+    if bloom_of_receipts(receipts) != header.logs_bloom:
+        raise InvalidBlock("logs-bloom", "not the filter of these receipts")
+
+
+def _proves(header: Header, receipts: Sequence[Receipt]) -> bool:
+    return ordered_root([receipt.encode() for receipt in receipts], repeat=True) == header.receipts_root
 
 
 class Executor:
@@ -261,11 +275,18 @@ class Executor:
         if ordered_root(block.transactions) != header.transactions_root:
             raise FalseBody("transactions-root", "the body is not the one the header names")
 
-    def execute(self, block: Block, reward: Reward, layer: StateLayer, trie: StateTrie) -> Outcome:
-        """Execute a block on its parent's state and compare the results with its header. Raises InvalidBlock."""
+    def execute(
+        self, block: Block, reward: Reward, layer: StateLayer, trie: StateTrie, succeeded: set[bytes] | None = None
+    ) -> Outcome:
+        """Execute a block on its parent's state and compare the results with its header. Raises InvalidBlock.
+
+        `succeeded` is as in `BlockContext`.
+        """
         header = block.header
         transactions = self.decode_all(block)
-        context = BlockContext.of(header, partial(self.hash_before, header.parent_hash), own_part(reward))
+        context = self._context(header, reward)
+        if succeeded is not None:
+            context = replace(context, succeeded=succeeded)
         journal = StateJournal(layer)
         # With `strict`, one invalid transaction raises InvalidBlock.
         result = self._ledger.execute(context, transactions, journal, strict=True)
@@ -274,15 +295,39 @@ class Executor:
             raise InvalidBlock("gas-used", f"{result.gas_used}, the header says {header.gas_used}")
         if self._ledger_hooks.blob_gas_of(transactions) != header.blob_gas:
             raise InvalidBlock("blob-gas", f"the header says {header.blob_gas}")
-        if ordered_root([receipt.encode() for receipt in result.receipts], repeat=True) != header.receipts_root:
-            raise InvalidBlock("receipts-root", "execution gives other receipts")
-        if bloom_of_receipts(result.receipts) != header.logs_bloom:
-            raise InvalidBlock("logs-bloom", "not the filter of these receipts")
-        changes = journal.changes()
-        new_trie = self.update(trie, changes)
-        if new_trie.root_hash != header.state_root:
-            raise InvalidBlock("state-root", f"{new_trie.root_hash.hex()}, the header says {header.state_root.hex()}")
-        return Outcome(block, Executed(header, tuple(result.receipts), tuple(transactions)), changes, new_trie, reward)
+        _check_receipts(header, result.receipts)
+        executed = Executed(header, tuple(result.receipts), tuple(transactions))
+        return self._outcome(block, executed, journal.changes(), trie, reward)
+
+    def restore(
+        self, block: Block, reward: Reward, layer: StateLayer, trie: StateTrie, results: Results | None
+    ) -> Outcome:
+        """Return the outcome of a block that is known to be valid. Raises InvalidBlock unless its header proves that.
+
+        Without the block's writes, its receipts guide an execution. Without those, only successes are tried first.
+        """
+        header, transactions = block.header, self.decode_all(block)
+        if results is None:
+            successes = run_in_order(self._context(header, reward), transactions, lambda _: True, strict=True).receipts
+            if not _proves(header, successes):
+                return self.execute(block, reward, layer, trie)
+            results = Results(tuple(successes))
+        _check_receipts(header, results.receipts)  # first, since a success lifts the limit on steps
+        if results.changes is None:
+            succeeded = compress(block.transaction_hashes, (receipt.succeeded for receipt in results.receipts))
+            return self.execute(block, reward, layer, trie, set(succeeded))
+        executed = Executed(header, results.receipts, tuple(transactions))
+        return self._outcome(block, executed, results.changes, trie, reward)
+
+    def _context(self, header: Header, reward: Reward) -> BlockContext:
+        return BlockContext.of(header, partial(self.hash_before, header.parent_hash), own_part(reward))
+
+    def _outcome(self, block: Block, executed: Executed, changes: Changes, trie: StateTrie, reward: Reward) -> Outcome:
+        """Apply a block's writes to its parent's trie. Raises InvalidBlock if the header has another root."""
+        new_trie, root = self.update(trie, changes), block.header.state_root
+        if new_trie.root_hash != root:
+            raise InvalidBlock("state-root", f"{new_trie.root_hash.hex()}, the header says {root.hex()}")
+        return Outcome(block, executed, changes, new_trie, reward)
 
     def decode_all(self, block: Block) -> list[Transaction]:
         """Decode the block's transactions and verify their senders. Raises InvalidBlock."""

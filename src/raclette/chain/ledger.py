@@ -15,7 +15,7 @@ A block's *terms* are its base fee and gas limit. A *live* node is a real proces
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import repeat
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, Self, runtime_checkable
@@ -132,6 +132,9 @@ class BlockContext:
     # True if consensus has already ordered the transactions, and every replica builds this block from them. `execute`
     # may then skip invalid ones, but none by a local policy such as a work budget, or the blocks would differ.
     is_ordered: bool = False
+    # For a block that is known to be valid: the hashes of its transactions that have succeeded, as its header proves.
+    # Users' code then decides no outcome, and has no limit on steps.
+    succeeded: Container[bytes] | None = None
 
     @classmethod
     def of(cls, header: Header, block_hash: Callable[[int], bytes], reward: int = 0) -> Self:

@@ -9,7 +9,7 @@ from collections.abc import Container
 from itertools import islice
 
 from raclette.chain.address_index import HAS_HAD, MARK, PLACE_BYTES, ROW, Place
-from raclette.chain.archive import Archive, FirstKept, number_key, put_kept
+from raclette.chain.archive import Archive, FirstKept, number_key, put_kept, results_key
 from raclette.chain.limits import RETENTION, Retention
 from raclette.store.contract import Batch, Store, Table
 
@@ -27,7 +27,7 @@ def prune_step(
         block = archive.block(archive.need_header(archive.need_hash(Table.CANONICAL, number_key(first_block))))
         batch.delete_all(Table.INDEX, block.transaction_hashes)
         batch.delete(Table.BODIES, block.hash)
-        batch.delete(Table.RECEIPTS, block.hash)
+        batch.delete_all(Table.RECEIPTS, (block.hash, results_key(block.hash)))
         transaction_count += len(block.transactions)
         total_bytes += sum(map(len, block.transactions))
         first_block += 1

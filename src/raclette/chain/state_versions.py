@@ -19,14 +19,16 @@ from collections.abc import Callable, Iterator, Set
 
 from raclette.chain.archive import Archive, damaged
 from raclette.chain.base import Base
+from raclette.chain.block import Block
 from raclette.chain.execution import Executor, Outcome
 from raclette.chain.header import Header
 from raclette.chain.limits import ChainLimits
+from raclette.chain.results import stored_results
 from raclette.chain.roots import ordered_root
 from raclette.chain.state import Changes, MergeMemo, StateLayer
 from raclette.chain.tree import BlockTree, TreeNode
 from raclette.chain.trie.state_trie import StateTrie
-from raclette.primitives.errors import InvalidBlock, StoreDamaged
+from raclette.primitives.errors import InvalidBlock, StoreDamaged, StoreRefused
 from raclette.store.contract import Table
 
 # How many states below the base are cached, for side branches and queries.
@@ -42,6 +44,8 @@ class BlockStates:
         self._base = base
         self._executor = executor  # `execute` runs a block; `update` returns a new trie with changes applied
         self._limits = limits
+        # Whether blocks are restored from their stored results, since the ledger runs users' code. `Chain` sets it.
+        self.uses_results = False
         # Hash of an ancestor of the base -> (layer, trie or None until needed), in the order of insertion.
         self._past: OrderedDict[bytes, tuple[StateLayer, StateTrie | None]] = OrderedDict()
 
@@ -119,7 +123,7 @@ class BlockStates:
                     yield f"table undo, key {parent.hash.hex()}: the state that a block of the tree builds on is gone"
                 else:
                     # Run only for its checks: it raises InvalidBlock if the result differs from the header.
-                    self._executor.execute(self._archive.block(node.header), node.reward, layer, trie)
+                    self._execute_again(node, self._archive.block(node.header), layer, trie)
                 receipts = self._archive.receipts(node.header.hash)  # None if the block was never canonical
                 encoded = [receipt.encode() for receipt in receipts or ()]
                 # `repeat` only speeds up the root: it caches the leaves of receipts that recur.
@@ -128,7 +132,7 @@ class BlockStates:
                     yield f"table receipts, key {key}: the receipts do not match the block's header"
             except StoreDamaged as damage:
                 yield damage.what
-            except InvalidBlock as problem:
+            except (InvalidBlock, StoreRefused) as problem:
                 yield str(problem)
 
     def attach_outcome(self, node: TreeNode, outcome: Outcome, parent: StateLayer) -> None:
@@ -226,6 +230,21 @@ class BlockStates:
             raise damaged(Table.UNDO, header.hash, "the state rebuilt for this block does not match its state root")
         return trie
 
+    def _execute_again(self, node: TreeNode, block: Block, layer: StateLayer, trie: StateTrie) -> Outcome:
+        """Return a stored block's outcome. Raises InvalidBlock, and StoreRefused if this Python may be the cause."""
+        if not self.uses_results:
+            return self._executor.execute(block, node.reward, layer, trie)
+        results = stored_results(self._archive, block.hash)
+        try:
+            return self._executor.restore(block, node.reward, layer, trie, results)
+        except InvalidBlock as error:
+            if results is not None and results.changes is not None:
+                raise
+            raise StoreRefused(
+                f"the ledger's code gives other results for block {block.number:,} than under the release that has "
+                f"stored it ({error}); see `raclette docs upgrade#change-the-version-of-python`"
+            ) from error
+
     def _replay(self, node: TreeNode) -> None:
         """Execute `node` again, after its ancestors back to the nearest that has a layer or is settled."""
         path: list[TreeNode] = []
@@ -242,7 +261,7 @@ class BlockStates:
                 raise damaged(Table.UNDO, parent.hash, "the state that a block of the tree builds on is gone")
             block = step.block or self._archive.block(step.header)
             try:
-                outcome = self._executor.execute(block, step.reward, layer, trie)
+                outcome = self._execute_again(step, block, layer, trie)
             except InvalidBlock as error:
                 raise damaged(Table.BODIES, block.hash, f"no longer executes: {error}") from error
             self.attach_outcome(step, outcome, layer)

@@ -16,7 +16,7 @@ Source: Ethereum Yellow Paper, section 4.1.
 from raclette.chain.header import ADDRESS_BYTES, EMPTY_ROOT
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import HASH_BYTES, keccak256
-from raclette.primitives.rlp import as_bytes, decode_list
+from raclette.primitives.rlp import as_bytes, decode_list, encode_bytes
 
 # Key prefixes, far from the small numbers with which ledgers begin their own keys. Length alone would not identify a
 # slot: the voting ledger `poll`, for example, has keys of the same length.
@@ -27,6 +27,7 @@ CODE_KEY_BYTES = 1 + HASH_BYTES
 HAS_STORAGE = keccak256(b"only the trie knows this root")
 # The storage root's position in an account record, which ends with the root, a one-byte RLP prefix and the code hash.
 _ROOT = slice(-2 * HASH_BYTES - 1, -HASH_BYTES - 1)
+_NO_STORAGE_OR_CODE = EMPTY_ROOT + encode_bytes(keccak256(b""))
 
 
 def slots_of(address: bytes) -> bytes:
@@ -67,6 +68,11 @@ def is_account(record: bytes) -> bool:
 def has_stub_root(record: bytes) -> bool:
     """Return whether the record has the `HAS_STORAGE` placeholder."""
     return record[_ROOT] == HAS_STORAGE
+
+
+def is_contract(record: bytes) -> bool:
+    """Return whether the record stands for storage or code, which the flat state has under other keys."""
+    return has_stub_root(record) or (is_account(record) and not record.endswith(_NO_STORAGE_OR_CODE))
 
 
 def with_root(record: bytes, root: bytes) -> bytes:

@@ -18,7 +18,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field
 
-from raclette.chain.archive import FINALIZED_KEY, HASH_BYTES, Archive, damaged, number_key, read_kept
+from raclette.chain.archive import FINALIZED_KEY, HASH_BYTES, RESULTS_SUFFIX, Archive, damaged, number_key, read_kept
 from raclette.chain.base import Base
 from raclette.chain.header import Header
 from raclette.chain.receipt import Receipt
@@ -220,7 +220,8 @@ class BlockCheck:
                 continue
             for done, (key, _) in enumerate(self._store.scan(table)):
                 self._plan.progress(f"table {table.value}", done, stored)
-                if key not in tree and not self._is_kept_canonical(table, key):
+                owner = key.removesuffix(RESULTS_SUFFIX)
+                if owner not in tree and not self._is_kept_canonical(table, owner):
                     yield problem(table, key, "belongs to no block of the chain or its side branches")
 
     def _verify_transaction_index(self, count: int) -> Iterator[str]:

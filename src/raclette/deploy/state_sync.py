@@ -24,6 +24,7 @@ from raclette.chain.limits import RETENTION
 from raclette.deploy.block_ranges import ask_nodes, find_gap
 from raclette.deploy.database_replacement import replacing
 from raclette.deploy.windows_limits import refuse_on_windows
+from raclette.ledgers import runs_user_code
 from raclette.live.addresses import host_and_port
 from raclette.live.backup import explain_os_errors
 from raclette.live.config import NodeConfigFile
@@ -97,7 +98,8 @@ def sync_state(
     """Install a snapshot if the node needs one or the user wants one, and return how the node gets the chain.
 
     A new node gets a snapshot if the user asks for it, if the node will prune anyway, or if `source` has pruned. A node
-    that has blocks gets one only from a file, or if `source` has pruned the blocks that it needs next.
+    that has blocks gets one only from a file, or if `source` has pruned the blocks that it needs next; with users'
+    code, also if the user asks for it.
 
     Raises ConfigError or StoreRefused; or PeerFault ("no-way", "no-blocks") if neither blocks nor a snapshot are
     available. The command prints that fault's text after "... has pruned". The database is then unchanged.
@@ -179,13 +181,15 @@ def _sync_from_peers(
     first, final = offer.first, offer.final
     if not final:
         return Synced("blocks", f"{address} offers no snapshot: it announces no final block")
+    # The node may be unable to reproduce a block whose results no peer has, however short the chain is.
+    skips_blocks = options.from_snapshot and runs_user_code(read_genesis(config.node.genesis))
     # A snapshot includes `snapshot_headers` headers, so it is not worthwhile for a shorter chain that is unpruned.
-    if final <= RETENTION.snapshot_headers and first <= 1:
+    if final <= RETENTION.snapshot_headers and first <= 1 and not skips_blocks:
         return Synced("blocks", f"the chain has only {final:,} final blocks")
     known = _load_known(config)
     has_blocks = known.final.number > 0
     is_needed = first > known.final.number + 1  # `source` has pruned the block after our last final one
-    if has_blocks and not is_needed:
+    if has_blocks and not is_needed and not (skips_blocks and final > known.final.number):
         return Synced("blocks", f"the node has {known.final.number:,} blocks, and {address} has the next ones")
     if not (is_needed or options.from_snapshot or config.node.keep_blocks):
         return Synced("blocks", f"it keeps the whole history of {final:,} blocks; --from-snapshot is faster")

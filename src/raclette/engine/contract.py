@@ -124,7 +124,7 @@ class ChainView(Protocol):
     def check(self, block: Block) -> None:
         """Execute a block, verify number, roots, gas and transactions, and add it to the tree.
 
-        Idempotent. Raises UnknownParent, InvalidBlock.
+        Idempotent. Raises UnknownParent, InvalidBlock, Unjudged.
         """
 
 
@@ -213,6 +213,8 @@ class HealthReport(NamedTuple):
     due_since: int | None = None
     # Nanoseconds that the health checks add to their own time limit before they call a due block late. None: no limit.
     patience: int | None = 0
+    # This node's version of a block that is not final, and for which an honest validator has signed other results.
+    disputed: Header | None = None
 
 
 class OptionalMembers(NamedTuple):
@@ -346,6 +348,8 @@ class EngineSetup(NamedTuple):
     # The most headers that the engine puts into a certificate (see DESCENDANTS_MAX). A block that would need more is
     # finalised without a certificate of its own. Simulations lower the value to reach that case.
     descendants_max: int = DESCENDANTS_MAX
+    # Whether the ledger runs users' code. Honest replicas may then compute different blocks from the same transactions.
+    results_may_differ: bool = False
 
 
 EngineFactory = Callable[[EngineSetup], Engine]

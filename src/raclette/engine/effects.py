@@ -7,6 +7,7 @@ quorum's signatures on a block. Peers are named by their node ids.
 
 from typing import NamedTuple
 
+from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.message import Message
 
@@ -112,6 +113,12 @@ class Fetch(NamedTuple):
     block_hash: bytes
 
 
+class FetchResults(NamedTuple):
+    """A download of the results of a decided block that is `Unjudged` here. The engine then gets its event again."""
+
+    block: Block
+
+
 class Accuse(NamedTuple):
     """A report that `peer` broke the protocol. `evidence` proves it to third parties, or is empty."""
 
@@ -133,5 +140,6 @@ Effect = (
     | Finalize
     | Certify
     | Fetch
+    | FetchResults
     | Accuse
 )

@@ -35,7 +35,7 @@ from raclette.library.fates import Fates
 from raclette.library.genesis import find_genesis, make_genesis, make_ledger
 from raclette.library.hashes import Hash, read_hash
 from raclette.library.identity import Identity
-from raclette.library.library_node import check_again, explaining_edited_rule, open_library_node
+from raclette.library.library_node import check_again, open_library_node
 from raclette.library.values import Record, Valid, as_repeat, encode_value
 from raclette.node.config import NodeConfig, node_config
 from raclette.node.host import Fired, HostEffect, NodeStarted, NonceFound
@@ -120,10 +120,9 @@ class Blockchain(WithoutDataCrit):
         self._seal: Seal | None = None  # the nonce search that the engine has requested
         # Each timer's due time in nanoseconds, by name.
         self._timers: dict[str, int] = {}
-        with explaining_edited_rule():  # raises StoreRefused if the rule now rejects a stored value
-            # `Fates` tracks what becomes of each value that this account adds.
-            self._node = open_library_node(config, store, Fates("this chain", self.identity.account.address, store))
-            self._carry(self._node.handle(NodeStarted(self._clock())))
+        # `Fates` tracks what becomes of each value that this account adds.
+        self._node = open_library_node(config, store, Fates("this chain", self.identity.account.address, store))
+        self._carry(self._node.handle(NodeStarted(self._clock())))
 
     @contextmanager
     def _turn(self) -> Iterator[None]:

@@ -12,9 +12,6 @@ The node is a state machine. In one *turn* it handles one event at the time `now
 messages to send, which the caller must carry out.
 """
 
-from collections.abc import Iterator
-from contextlib import contextmanager
-
 from raclette.chain.chain import Reorganisation
 from raclette.engine.contract import optional_members
 from raclette.ledgers.data import Data
@@ -26,7 +23,6 @@ from raclette.node.config import NodeConfig
 from raclette.node.extension import OWNER, Extension
 from raclette.node.host import Fired, HostEffect, Lane
 from raclette.node.node import Node
-from raclette.primitives.errors import InvalidBlock, StoreDamaged, StoreRefused
 from raclette.primitives.randomness import Random
 from raclette.store.contract import Store
 
@@ -89,7 +85,7 @@ def open_library_node(config: NodeConfig, store: Store, fates: Fates) -> Node:
     extension_class = KeepsEntries if config.genesis.ledger == Data.name else FollowsFates
     node = Node(config, store, extension_class(fates))
     fates.attach(node)
-    # The stored state may lag behind the head. Reading it executes the remaining blocks, so a failure is raised here.
+    # The stored state may lag behind the head. Reading it restores the remaining blocks, so a failure is raised here.
     node.chain.state(node.chain.head.hash)
     return node
 
@@ -106,20 +102,3 @@ def check_again(node: Node, now: int) -> tuple[HostEffect, ...]:
     """Run the rule on the pending entries again. This has no effect on ledgers other than `data`."""
     # Simulate the expiry of a timer. The prefix OWNER routes it to the extension's `fired`.
     return node.handle(Fired(now, f"{OWNER}/{_RECHECK_TIMER}"))
-
-
-@contextmanager
-def explaining_edited_rule() -> Iterator[None]:
-    """Raise StoreRefused instead of StoreDamaged if the program's rule refuses a stored entry."""
-    try:
-        yield
-    except StoreDamaged as error:
-        # A stored block that fails when executed again normally means corruption. But the rule is the user's code,
-        # which may have changed since it accepted the block.
-        cause = error.__cause__
-        if not isinstance(cause, InvalidBlock) or cause.reason != "rule":
-            raise
-        raise StoreRefused(
-            f"the stored chain is intact, but its rule now refuses one of its records ({cause.detail}). The rule was "
-            "edited, or depends on a clock or a variable: restore the former rule, or use a new folder"
-        ) from None

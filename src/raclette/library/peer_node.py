@@ -20,7 +20,7 @@ from pathlib import Path
 
 from raclette.library.background_loop import Background, NotRunning
 from raclette.library.fates import CONTESTS_CHANGED, Fates
-from raclette.library.library_node import explaining_edited_rule, open_library_node, report_head
+from raclette.library.library_node import open_library_node, report_head
 from raclette.library.peer_links import PeerLinks
 from raclette.live.host import HostSettings, LiveHost, stop_and_flush
 from raclette.live.miner.driver import Miner
@@ -65,7 +65,6 @@ class PeerNode:
         self._lifecycle_lock = threading.RLock()
         self._is_stopped, self._is_closed = True, False
 
-    @explaining_edited_rule()  # rewords the error if the program's validation rule now refuses a stored value
     def launch(self, prepare: Callable[[], None] = lambda: None) -> None:
         """Start the thread and the node, then call `prepare` on that thread. Raises ConfigError.
 

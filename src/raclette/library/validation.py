@@ -157,7 +157,8 @@ def offer_chain(
 
 
 def _raise_if_unjudged(node: Node, block: Block) -> None:
-    if node.unjudged_height == block.number and node.chain.header(block.hash) is None:
+    lacks_memory = node.dispute is not None and node.dispute[:2] == (block.number, "out-of-memory")
+    if lacks_memory and node.chain.header(block.hash) is None:
         raise MachineRefuses(
             f"block {block.number} is unjudged: the chain's rule needs more memory than this machine has"
         )

@@ -66,6 +66,7 @@ class NodeConfig:
     Substitutes, mainly for simulations. With None, the node makes its own:
 
     - `seal_check` replaces the verification of proof of work, and `ledger` the ledger that `genesis` names.
+    - `results_may_differ` treats even a built-in ledger as users' code (spec/user-code.md).
     - `decode` replaces `ledger.decode`, so that the nodes of one process can share a decoder.
     - `first_block` is a ready-made block 0, so `genesis` need not list the initial accounts. An empty store then also
       needs `first_state`, the state of that block. Without `first_block`, `first_state` is ignored.
@@ -98,6 +99,7 @@ class NodeConfig:
     sync: SyncLimits = field(default_factory=SyncLimits)
     seeks_unknown_votes: bool = True
     flood_max: int = FLOOD_MAX
+    results_may_differ: bool = False
 
 
 def node_config(

@@ -246,18 +246,20 @@ def encode_get_bodies(ask: GetBodies) -> bytes:
     frame = Frame()
     frame.get_bodies.request = ask.request
     frame.get_bodies.hashes.extend(ask.hashes)
+    frame.get_bodies.results_of = ask.results_of
     return frame.SerializeToString()
 
 
 def encode_bodies(answer: Bodies) -> bytes:
     """Encode bodies with their block hashes."""
-    return frame_bodies(answer.request, [(block_hash, rlp.encode(raws)) for block_hash, raws in answer.items])
+    items = [(block_hash, rlp.encode(raws)) for block_hash, raws in answer.items]
+    return frame_bodies(answer.request, items, answer.results)
 
 
-def frame_bodies(request: int, items: Sequence[tuple[bytes, bytes]]) -> bytes:
+def frame_bodies(request: int, items: Sequence[tuple[bytes, bytes]], results: bytes = b"") -> bytes:
     """Encode the same frame as `encode_bodies`, from pairs of (block hash, body that is RLP-encoded already)."""
     frame = Frame()
-    frame.bodies.request = request
+    frame.bodies.request, frame.bodies.results = request, results
     frame.bodies.hashes.extend(block_hash for block_hash, _ in items)
     frame.bodies.bodies.extend(body for _, body in items)
     return frame.SerializeToString()

@@ -134,22 +134,26 @@ class Headers(_message.Message):
     def __init__(self, request: _Optional[int] = ..., headers: _Optional[_Iterable[bytes]] = ..., certificates: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class GetBodies(_message.Message):
-    __slots__ = ("request", "hashes")
+    __slots__ = ("request", "hashes", "results_of")
     REQUEST_FIELD_NUMBER: _ClassVar[int]
     HASHES_FIELD_NUMBER: _ClassVar[int]
+    RESULTS_OF_FIELD_NUMBER: _ClassVar[int]
     request: int
     hashes: _containers.RepeatedScalarFieldContainer[bytes]
-    def __init__(self, request: _Optional[int] = ..., hashes: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    results_of: bytes
+    def __init__(self, request: _Optional[int] = ..., hashes: _Optional[_Iterable[bytes]] = ..., results_of: _Optional[bytes] = ...) -> None: ...
 
 class Bodies(_message.Message):
-    __slots__ = ("request", "hashes", "bodies")
+    __slots__ = ("request", "hashes", "bodies", "results")
     REQUEST_FIELD_NUMBER: _ClassVar[int]
     HASHES_FIELD_NUMBER: _ClassVar[int]
     BODIES_FIELD_NUMBER: _ClassVar[int]
+    RESULTS_FIELD_NUMBER: _ClassVar[int]
     request: int
     hashes: _containers.RepeatedScalarFieldContainer[bytes]
     bodies: _containers.RepeatedScalarFieldContainer[bytes]
-    def __init__(self, request: _Optional[int] = ..., hashes: _Optional[_Iterable[bytes]] = ..., bodies: _Optional[_Iterable[bytes]] = ...) -> None: ...
+    results: bytes
+    def __init__(self, request: _Optional[int] = ..., hashes: _Optional[_Iterable[bytes]] = ..., bodies: _Optional[_Iterable[bytes]] = ..., results: _Optional[bytes] = ...) -> None: ...
 
 class GetBlockTransactions(_message.Message):
     __slots__ = ("block_hash", "indexes")

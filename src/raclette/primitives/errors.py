@@ -39,7 +39,7 @@ class NotYet(InvalidHeader):
 
 
 class Unjudged(NotYet):
-    """A block that this machine lacks the memory to execute. It may be valid, so no peer is blamed."""
+    """A block for which users' code gives other results here, or lacks memory. It may be valid: no peer is blamed."""
 
 
 class InvalidBlock(PeerFault):

@@ -17,7 +17,8 @@ from collections.abc import Callable
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.contract import ChainView, Draft
-from raclette.primitives.errors import InvalidCertificate, PeerFault
+from raclette.engine.effects import Effect, FetchResults
+from raclette.primitives.errors import InvalidCertificate, PeerFault, Unjudged
 from raclette.primitives.units import SECOND
 from raclette.protocols.certified import Decided
 from raclette.protocols.core import CommitteeCore, FinalisingCore
@@ -46,6 +47,17 @@ def import_block(chain: ChainView, block: Block) -> bool:
     return True
 
 
+def import_decided(chain: ChainView, block: Block, emit: Callable[[Effect], None]) -> bool:
+    """Import a block whose certificate is verified. If this node cannot reproduce its results, have them fetched."""
+    try:
+        chain.check(block)
+    except PeerFault as fault:
+        if isinstance(fault, Unjudged):
+            emit(FetchResults(block))
+        return False
+    return True
+
+
 def import_announced(core: FinalisingCore, peer: bytes, message: Decided) -> bool:
     """Return whether the chain holds an announced block now; fetch it from `peer` if its body or parent is missing."""
     # The caller decodes the certificate and finalises. A fetched block arrives later, through `import_synced`.
@@ -55,7 +67,7 @@ def import_announced(core: FinalisingCore, peer: bytes, message: Decided) -> boo
     if message.block is None or core.chain.header(header.parent_hash) is None:
         core.want(header.hash, peer)
         return False
-    return import_block(core.chain, message.block)
+    return import_decided(core.chain, message.block, core.emit)
 
 
 def import_synced[ProofT](
@@ -78,7 +90,7 @@ def import_synced[ProofT](
             proof = decode(header, certificate)
         except InvalidCertificate:
             return False
-        if header.number > core.final.number and import_block(core.chain, block):
+        if header.number > core.final.number and import_decided(core.chain, block, core.emit):
             finalize(header, proof)
     # Any open request will do, since the block may be an ancestor of the requested one.
     elif core.wanted and core.final.number < header.number <= core.final.number + unfinal_max:

@@ -33,7 +33,7 @@ from raclette.cli.progress_bars import progress_bar
 from raclette.cli.shared_options import DEFAULT_RPC, Rpc
 from raclette.cli.tables import print_table
 from raclette.compiler.machine_code import disable_compiled_code
-from raclette.ledgers import ledger_of
+from raclette.ledgers import ledger_of, runs_user_code
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.config_environment import EmptyVariable
 from raclette.live.open_database import prefer_stored_block, read_genesis
@@ -374,7 +374,8 @@ def open_plain_chain(store: RocksStore, genesis: Genesis) -> Chain:
     ledger = ledger_of(genesis)
     block, state = make_genesis_block(genesis, ledger, root_of_state)
     block = prefer_stored_block(store, genesis, block)
-    return Chain.open(store, block, state, ledger, chain_id=genesis.chain_id, callbacks=ChainCallbacks(no_reward))
+    callbacks = ChainCallbacks(no_reward, runs_user_code=runs_user_code(genesis))
+    return Chain.open(store, block, state, ledger, chain_id=genesis.chain_id, callbacks=callbacks)
 
 
 def _limit_problems(problems: Iterator[str]) -> list[str]:

@@ -207,7 +207,8 @@ class Data:
             steps = steps_for(
                 self._steps_max, strict=strict, has_step_limit=self._limits_steps_in_validation, is_local=is_local
             )
-            rejection = self._find_rejection(transaction, state, steps)
+            # The rule only admits entries, so a block that is known to be valid does not need it.
+            rejection = self._find_rejection(transaction, state, steps) if context.succeeded is None else None
             if rejection is None:
                 steps_used += steps.used
                 if self._changes_permissions(transaction.detail):

@@ -448,6 +448,12 @@ def _forked(facts: Facts, past: FactHistory) -> str | None:
     return f"this node's final block {facts.final:,} is not in the chain of the other nodes"
 
 
+def _results_differ(facts: Facts, past: FactHistory) -> str | None:
+    if (dispute := facts.dispute) is None:
+        return None
+    return f"this node cannot reproduce the results that others have for block {dispute.height:,} ({dispute.detail})"
+
+
 def _forked_peer(facts: Facts, past: FactHistory) -> str | None:
     if (fork := facts.fork) is None or fork.prevails:
         return None
@@ -708,6 +714,14 @@ RULES = (
         f"on which history to keep. On each node that has the other history, {GIVE_UP_DATABASE}. See {_FORK_MANUAL}.",
         is_ready=False,
         begins_after=RESTART_GRACE,
+    ),
+    Rule(
+        "results-differ",
+        _results_differ,
+        "No node need be faulty. Compare the nodes' versions of Python, the code of the ledger or rule, and the "
+        "libraries that it uses, and make them equal. If this node or the chain then stays behind, see "
+        "`raclette docs upgrade#when-results-differ`.",
+        begins_after=5 * SECOND,
     ),
     Rule(
         "isolated",

@@ -58,6 +58,15 @@ class Fork(NamedTuple):
     prevails: bool
 
 
+class Dispute(NamedTuple):
+    """A block that this node cannot reproduce. `reason` and `detail` are of `Unjudged`; `at` is its last try (ns)."""
+
+    height: int
+    reason: str
+    detail: str
+    at: int
+
+
 class OpenReset(NamedTuple):
     """A reset that has not led to a final block on this node yet.
 
@@ -173,6 +182,7 @@ class Facts:
     mines_slowly: bool = False
     # Whether the mined chain contradicts a final block of this node. Only where mining elects the committee.
     is_forked: bool = False
+    dispute: Dispute | None = field(default=None, kw_only=True)  # only while it is open
     # The peers whose certificates contradict this node's final blocks.
     fork: Fork | None = None
     # Node id -> its label in messages: its name and, if it is unreachable or does not sign, the reason.

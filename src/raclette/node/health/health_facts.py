@@ -18,13 +18,14 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from raclette.chain.results import RESULTS_DIFFER, name_transactions
 from raclette.engine.contract import Engine, HealthReport, optional_members, time_of_day
 from raclette.node.health.assurance import seats_and_quorum
-from raclette.node.health.conditions import Facts, LeaderChanges, OpenReset
+from raclette.node.health.conditions import Dispute, Facts, LeaderChanges, OpenReset
 from raclette.node.health.fork_facts import fork_of
 from raclette.node.view import HeightEvidence
 from raclette.primitives.errors import Refused
-from raclette.primitives.units import SECOND
+from raclette.primitives.units import MINUTE, SECOND
 from raclette.protocols import find_protocol
 from raclette.protocols.terms import Term, TermsEngine
 from raclette.protocols.terms.renewals import Code
@@ -103,6 +104,7 @@ def facts_of(node: Node) -> Facts:
         stands_aside=report.stands_aside,  # it has abandoned a leader that the others still follow
         mines_slowly=report.mines_slowly,
         is_forked=report.is_forked,
+        dispute=_open_dispute(node, report),
         fork=fork_of(node.sync.forks.findings, engine, me),  # peers whose certificates contradict our final blocks
         unlinked=node.routes.missing() if checks_quorum else (),
         reach=sum(weights.get(voter, default_weight) for voter in reached),
@@ -128,6 +130,17 @@ def facts_of(node: Node) -> Facts:
         has_seen_proposal=term_handler is not None and term_handler.engine.book.version > 0,
     )
     return facts if engine.needs_certificate else _with_gossiping_voters(node, facts, report)
+
+
+def _open_dispute(node: Node, report: HealthReport) -> Dispute | None:
+    """Return the dispute about a block above the final one, while peers keep offering that block or have sealed it."""
+    if report.disputed is not None and (own := node.chain.block(report.disputed.hash)) is not None:
+        detail = f"other validators have sealed another block than this node's; {name_transactions(own)}"
+        return Dispute(own.number, RESULTS_DIFFER, detail, node.out.now)
+    if (dispute := node.dispute) is None or dispute.height <= node.chain.finalized.number:
+        return None
+    # Sync tries a mined branch again after `backoff_max`.
+    return dispute if node.out.now - dispute.at < node.config.sync.backoff_max + MINUTE else None
 
 
 def _with_gossiping_voters(node: Node, facts: Facts, report: HealthReport) -> Facts:

@@ -128,7 +128,7 @@ class Sync:
         self._proven_height = 0
         # Counts the answers with new headers of a better chain, or a new body that a certificate or work vouches for.
         self.useful_answers = 0
-        # The hashes of the last invalid block and of its queued descendants.
+        # The hashes of the last invalid block or dead end, and of its queued descendants.
         self.invalid_branch: Container[bytes] = ()
 
     def start(self, now: int, uncertified_height: int) -> Effects:
@@ -444,10 +444,17 @@ class Sync:
             self._import_ready(block_hash)
         return self._finish_event(now)
 
-    def failed(self, now: int, block_hash: bytes, reason: str | None) -> Effects:
+    def postpone(self, block_hash: bytes) -> list[bytes]:
+        """Hold back a block and its descendants until it is `imported` or has `failed`. Return those on offer."""
+        if (header := self._queue.header(block_hash)) is not None:
+            self._paused_parents.pop(header.parent_hash, None)
+        return self._queue.take_back(block_hash)
+
+    def failed(self, now: int, block_hash: bytes, reason: str | None, *, is_dead_end: bool = False) -> Effects:
         """Drop a block that the node refused, with its descendants.
 
         With a `reason` it is invalid and its source is penalised; without one it was early or no longer wanted.
+        A *dead end* may be valid, but this node will never take it, so its source's claim is ignored for a while.
         """
         wanted, fetch = self._queue.get(block_hash), self._fetches.importing.get(block_hash)
         # The source of each failed copy -> the blocks that are dropped with it.
@@ -463,8 +470,9 @@ class Sync:
             dropped[wanted.source] = {one.header.hash for one in self._queue.remove_branch(block_hash)}
         if not dropped:
             return ()
-        if reason is not None:
+        if reason is not None or is_dead_end:
             self.invalid_branch = set[bytes]().union(*dropped.values())
+        if reason is not None:
             mark("invalid-block-from-sync")
             self._check.mark_invalid(now, block_hash)
             self._starter.named.remove_everywhere(block_hash)
@@ -474,6 +482,8 @@ class Sync:
             elif source in self._peers:
                 mark("block-not-taken")
                 self._peers[source].back_off_briefly(now, self.limits)
+                if is_dead_end:
+                    self._peers[source].doubt_claim(now, self.limits)
         return self._finish_event(now)
 
     def fired(self, now: int, name: str, unheard: Container[bytes] = (), moving: Collection[bytes] = ()) -> Effects:

@@ -41,10 +41,11 @@ class Headers(NamedTuple):
 
 
 class GetBodies(NamedTuple):
-    """Ask for the bodies of blocks."""
+    """Ask for the bodies of blocks, or instead for the `results` of one (`node.result_requests`)."""
 
     request: int
     hashes: tuple[bytes, ...]
+    results_of: bytes = b""
 
 
 class Bodies(NamedTuple):
@@ -52,3 +53,4 @@ class Bodies(NamedTuple):
 
     request: int
     items: tuple[tuple[bytes, tuple[bytes, ...]], ...]
+    results: bytes = b""

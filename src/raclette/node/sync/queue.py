@@ -250,6 +250,14 @@ class BlockQueue:
                     parents.append(child)
         return ready
 
+    def take_back(self, block_hash: bytes) -> list[bytes]:
+        """Make an IMPORTING block and its IMPORTING descendants HERE again, and return their hashes."""
+        hashes = [block_hash] if self.is_importing(block_hash) else []
+        for one in hashes:
+            self._wanted[one].state = State.HERE
+            hashes += filter(self.is_importing, self._children.get(one, ()))
+        return hashes
+
     def remove(self, block_hash: bytes) -> Wanted | None:
         """Remove and return a block that was imported or given up; None if it is not wanted. Its children stay."""
         wanted = self._wanted.pop(block_hash, None)

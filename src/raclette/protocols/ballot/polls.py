@@ -20,8 +20,16 @@ from typing import NamedTuple
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.effects import Accuse, Fetch, Publish
-from raclette.primitives.errors import FalseBody, InvalidBlock, InvalidCertificate, InvalidHeader, NotYet, UnknownParent
+from raclette.engine.effects import Accuse, Fetch, FetchResults, Publish
+from raclette.primitives.errors import (
+    FalseBody,
+    InvalidBlock,
+    InvalidCertificate,
+    InvalidHeader,
+    NotYet,
+    Unjudged,
+    UnknownParent,
+)
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.ballot.admission import Admission, Budget, RankedCandidate
 from raclette.protocols.ballot.certificate import Certificate, check_certificate, make_certificate
@@ -127,7 +135,9 @@ class Polls:
             if len(block.transactions) > core.parameters.transactions_max:  # BAL-9
                 raise FalseBody("transactions-count", f"{len(block.transactions)} transactions")
             core.chain.check(block)  # executes the block, and keeps it if it is valid
-        except (NotYet, UnknownParent) as fault:  # NotYet: the block is early.
+        except (NotYet, UnknownParent) as fault:  # NotYet: the block is early, or `Unjudged`.
+            if isinstance(fault, Unjudged) and self._is_elected(header, parent):
+                core.emit(FetchResults(block))
             core.refuse(peer, fault.reason, blame=False)
             return False
         except FalseBody as fault:  # The header may be valid with another body, so its hash is not marked invalid.

@@ -31,7 +31,7 @@ from raclette.engine.effects import Adopt, Broadcast, Fetch, Finalize, Persist, 
 from raclette.primitives.errors import DecodeError, InvalidHeader, NotYet
 from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.primitives.units import SECOND
-from raclette.protocols.blocks import import_block
+from raclette.protocols.blocks import import_block, import_decided
 from raclette.protocols.hybrid.committee_schedule import Day, Entry, Rules, Schedule, in_charge
 from raclette.protocols.hybrid.core import Core
 from raclette.protocols.hybrid.day import HEAD_LAG_BLOCKS, check_handover, day_named_by, day_of, ordering_day
@@ -475,7 +475,8 @@ class Log:
 
     def _finalize_received(self, peer: bytes | None, block: Block, proof: Proof, base: Header) -> None:
         """Finalise a descendant of `base`, abandoning conflicting blocks that we ordered (HYB-28)."""
-        if not self._validate(peer, block, self.final, proof) or not import_block(self._core.chain, block):
+        core = self._core
+        if not self._validate(peer, block, self.final, proof) or not import_decided(core.chain, block, core.emit):
             return
         if self.tip.number > base.number:
             self._abandon_above(base)

@@ -10,7 +10,8 @@ A vertex passes through these stages:
 2. A round has several leaders, each with a *slot* (round, rank). `committer` commits or skips each slot, and `order`
    makes a block of a committed vertex and its unordered ancestors. That block is at once `final`.
 3. Nodes without the graph need a proof, so replicas sign a SEAL of the block. A quorum of SEALs is its *certificate*.
-   `proven`, the last certified block, thus trails `final`.
+   `proven`, the last certified block, thus trails `final`. If `results_may_differ`, only the certificate makes a block
+   final on the node, and a replica that is *outvoted* takes `final` back (MYS-45).
 4. A vertex that is `parameters.depth` rounds below the last decided slot can no longer be ordered (`expired_round`).
    As far below `proven` lies the *horizon*: no vertex up to it is needed, since a replica can start from `proven`.
 
@@ -35,7 +36,7 @@ from raclette.chain.block import Block
 from raclette.chain.header import ZERO_NONCE, Header
 from raclette.chain.roots import ordered_root
 from raclette.engine.contract import EngineSetup, HealthReport, Lookup
-from raclette.engine.effects import Certify, Publish
+from raclette.engine.effects import Adopt, Certify, Finalize, Publish
 from raclette.engine.message import Message
 from raclette.engine.promises import PromiseReader
 from raclette.primitives import rlp
@@ -43,6 +44,7 @@ from raclette.primitives.errors import DecodeError, InvalidHeader
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.rlp import as_bytes
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols.blocks import import_decided
 from raclette.protocols.certified import Decided, check_follows
 from raclette.protocols.kit import Quorum, Replica, Word, parse_parameters
 from raclette.protocols.kit.finalisation import Settled, extra_data
@@ -59,6 +61,7 @@ from raclette.protocols.mysticeti.order import Order, encode_slot, slot_of
 from raclette.protocols.mysticeti.pace import Pace
 from raclette.protocols.mysticeti.parameters import Parameters
 from raclette.protocols.mysticeti.promise_reader import with_seals
+from raclette.protocols.mysticeti.sealed_branch import SEALED, SealedBranch, ancestor_at, descends
 from raclette.protocols.mysticeti.vertex_requests import VertexRequests
 from raclette.protocols.parameters import repeat_interval
 
@@ -104,12 +107,20 @@ class MysticetiEngine(Replica):
         self._has_grown = True
         # The highest round with vertices of a quorum, and the highest with a vertex of ours.
         self.quorum_round = self.highest_own_round = 0
+        self.results_may_differ = setup.results_may_differ
+        self._sealed = SealedBranch()  # used only if results may differ
+        # An outvoted replica follows certificates up to this block number, before it executes the graph again.
+        self._follows_until = 0
         super().__init__(setup, parse_parameters(Parameters, setup.parameters))
+        certified = self._last_certified()
+        # Continue the sealed branch, which this Python might not compute again. A marked block is made anew (MYS-37).
+        if (tip := self._sealed.open_tip(self.chain, self.final)) is not None and self.me is not None:
+            self.final = tip if tip.nonce == ZERO_NONCE else self.chain.header(tip.parent_hash) or self.final
         # `committer` decides the slots, and `order` turns them into blocks. `pace` says when to propose, `dates`
         # whether our vertex may hold transactions, and `availability` to which vertices it may refer.
         # `vertex_requests` requests missing vertices.
         self.committer = Committer(self.graph, self.committee, self.leaders)
-        self.order = Order(self, self.graph, self.committer, self.parameters.depth, self._last_certified())
+        self.order = Order(self, self.graph, self.committer, self.parameters.depth, certified)
         self.pace = Pace(self)
         self.dates = Dates(self)
         self.availability = Availability(self)
@@ -318,8 +329,7 @@ class MysticetiEngine(Replica):
             last = self.final.number
             numbers = (milestone,) if milestone <= last else range(self.proven.number + 1, last + 1)
             for number in numbers:
-                header = self.final if number == last else self.chain.canonical(number)
-                if header is not None:
+                if (header := ancestor_at(self.chain, self.final, number)) is not None:
                     self._seal(header)
 
     def _awaits_seals(self) -> bool:
@@ -327,6 +337,11 @@ class MysticetiEngine(Replica):
         return self.order.lag > LAG_MAX and self.final.number > self.proven.number
 
     def _seal(self, header: Header) -> None:
+        if self.results_may_differ:
+            if (sealed := self._sealed.with_seal(self.chain, self._firm, header)) is None:
+                return
+            self._sealed = sealed
+            self.persist(SEALED, sealed.encode())
         self.say(Seal(self.round_of(header), header.number, header.hash))
 
     # --- proposing ------------------------------------------------------------------------------------------------
@@ -356,7 +371,7 @@ class MysticetiEngine(Replica):
 
     def _decide(self) -> list[Block]:
         """Execute the newly decided slots, if the graph has grown, and return their blocks."""
-        if not self._has_grown:
+        if not self._has_grown or self.final.number < self._follows_until:
             return []
         self._has_grown = False
         before = self.order.last
@@ -437,7 +452,7 @@ class MysticetiEngine(Replica):
         """Store the certificates that a quorum of SEALs provides (MYS-35)."""
         seal = quorum.word
         header = self.chain.header(seal.block_hash)
-        if header is None or header.number > self.final.number:
+        if header is None or header.number > self.final.number or self._differs(seal.number, seal.block_hash):
             if self._unreached_quorum is None or seal.number > self._unreached_quorum.word.number:
                 self._unreached_quorum = quorum
             return
@@ -451,9 +466,14 @@ class MysticetiEngine(Replica):
         # The certificate of `path[depth]` is the quorum plus the `depth` headers above it. Store the lowest first, so
         # that a crash skips no block: after a restart, only blocks above the last certified one are certified.
         # An ancestor that would need more than `descendants_max` headers gets no certificate of its own.
-        for depth in reversed(range(min(len(path), self.descendants_max + 1))):
-            certificate = self.codec.finality.encode(DecodedCertificate(quorum, tuple(reversed(path[:depth]))))
-            self.emit(Certify(path[depth].hash, certificate))
+        for depth, block in reversed(list(enumerate(path))):
+            certificate = b""
+            if depth <= self.descendants_max:
+                certificate = self.codec.finality.encode(DecodedCertificate(quorum, tuple(reversed(path[:depth]))))
+            if self.results_may_differ and block.number > self.chain.finalized.number:
+                self.emit(Adopt(block.hash), Finalize(block.hash, certificate))
+            elif certificate:
+                self.emit(Certify(block.hash, certificate))
         self.order.certify(path[0])
         # Apply the new horizon at once: a waiting vertex may refer to an old one that its holders have discarded.
         self._drop_old_vertices()
@@ -462,13 +482,35 @@ class MysticetiEngine(Replica):
             certificate = self.codec.finality.encode(DecodedCertificate(quorum, ()))
             self.emit(Publish(Settled(path[0], certificate, quorum.votes, self.chain.block(path[0].hash))))
 
+    @property
+    def _firm(self) -> Header:
+        """The last block that is final on the node, if results may differ. Before 0.28, that needed no certificate."""
+        return max(self.proven, self.chain.finalized, key=lambda header: header.number)
+
+    def _differs(self, number: int, block_hash: bytes) -> bool:
+        """Return whether this replica has computed another block of this number, which is not final on the node."""
+        if not self.results_may_differ or not self._firm.number < number <= self.final.number:
+            return False
+        return not descends(self.chain, self.final, number, block_hash)
+
+    def _settle(self, header: Header, decoded: DecodedCertificate) -> None:
+        """Finalise a certified block from a peer, in place of this replica's own that are not final (MYS-45)."""
+        if self.results_may_differ and header.number > (firm := self._firm).number:
+            if header.number <= self.final.number and not self._differs(header.number, header.hash):
+                self.on_quorum(decoded.proof)
+                return
+            if self.final.hash != firm.hash and descends(self.chain, header, firm.number, firm.hash):
+                self.final = firm
+                self._follows_until = 0 if self._unreached_quorum is None else self._unreached_quorum.word.number
+        super()._settle(header, decoded)
+
     def shows_unknown_vote(self, message: Message, node_id: bytes) -> bool:
         """Return whether the message has a vote of our key `node_id` that proves a loss of our records (TERM-58).
 
-        This extends the kit's check to SEALs. A block is final on disk before its SEAL is sent, so this database cannot
-        have sealed a block above its last final one.
+        This extends the kit's check to SEALs. A block is on disk before its SEAL is sent, as final or as `_sealed`, so
+        this database cannot have sealed a higher one.
         """
-        if isinstance(message, Decided) and message.header.number > self.final.number:
+        if isinstance(message, Decided) and message.header.number > max(self.final.number, self._sealed.number):
             seals = self.check_certificate(message.header, message.certificate)
             return any(seal.author == node_id for seal in seals)
         return super().shows_unknown_vote(message, node_id)
@@ -495,6 +537,9 @@ class MysticetiEngine(Replica):
         """
         if certificate and block.header.nonce != ZERO_NONCE and block.hash == self.final.hash:
             self.on_quorum(self.codec.finality.decode(block.header, certificate).proof)
+        # The kit ignores a block that is not above `final`.
+        if certificate and self._differs(block.number, block.hash) and import_decided(self.chain, block, self.emit):
+            self._settle(block.header, self.codec.finality.decode(block.header, certificate))
         super().on_block(block, certificate)
 
     @property
@@ -507,14 +552,17 @@ class MysticetiEngine(Replica):
         ahead = self._unreached_quorum
         if ahead is None:
             return
-        if ahead.word.number <= self.final.number:
+        is_outvoted = self._differs(ahead.word.number, ahead.word.block_hash) or self.final.number < self._follows_until
+        if ahead.word.number <= self.final.number and not is_outvoted:
             self._unreached_quorum = None
             self.on_quorum(ahead)
-        elif self.over("behind", self.final.number, 2 * self.parameters.patience_ms):
+        elif is_outvoted or self.over("behind", self.final.number, 2 * self.parameters.patience_ms):
             self.finalize(ahead.word.block_hash, ahead)  # the kit fetches the block, and then calls `on_final`
 
     def on_final(self, proof: Quorum[Seal]) -> None:
         """Resume ordering from a final block that came from a peer."""
+        if self.results_may_differ:
+            self.order.certify(self.final)  # or `on_quorum` would finalise these blocks again
         self.on_quorum(proof)
         self.order.resume()
         self._drop_old_vertices()
@@ -558,7 +606,10 @@ class MysticetiEngine(Replica):
         return None if vertex is None else vertex.block
 
     def restore(self, key: bytes, value: bytes) -> bool:
-        """Decode a stored vertex into `_stored` (MYS-41). Return False if the key is not a vertex's."""
+        """Decode `_sealed`, or a vertex into `_stored` (MYS-41). Return False if the key is unknown."""
+        if key == SEALED:
+            self._sealed = SealedBranch.decode(value)
+            return True
         if not key.startswith(VERTEX):
             return False
         record = self.committee.chain_id, self.committee.ids, value
@@ -580,7 +631,17 @@ class MysticetiEngine(Replica):
         """Return the inputs to the health checks. A block takes up to eight paced rounds."""
         # `pace_ms` is the minimum time for four rounds. `patience` is the extra time that the checks allow a block.
         patience = 2 * self.parameters.pace_ms * MILLISECOND
-        return self.committee.health_report(self.turns_lost)._replace(patience=patience)
+        return self.committee.health_report(self.turns_lost)._replace(patience=patience, disputed=self._disputed())
+
+    def _disputed(self) -> Header | None:
+        """Return our lowest block at whose number another was sealed, if more than f seats have sealed other ones."""
+        if not self.results_may_differ:
+            return None
+        seals = (seal for round in self._heard for seal in self.heard(Seal, round).values())
+        others = [seal for seal in seals if self._differs(seal.number, seal.block_hash)]
+        if self.seats_of(others) <= self.committee.faults:
+            return None
+        return ancestor_at(self.chain, self.final, min(seal.number for seal in others))
 
     def status(self) -> dict[str, Any]:
         """Return the state for status output, without a leader, since all replicas propose."""

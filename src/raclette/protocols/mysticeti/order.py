@@ -6,7 +6,8 @@ All replicas must derive the same chain from this graph:
 1. Each round has a list of leaders. A *slot* is a round and a position (*rank*) in that list. `Committer` decides, slot
    by slot, whether the leader's vertex is committed or skipped.
 2. A committed vertex *orders* its *history*: itself and its ancestors within `depth` rounds, except those that an
-   earlier leader has ordered. Their transactions become one block, which is final at once.
+   earlier leader has ordered. Their transactions become one block, which is final at once,
+   unless the ledger runs users' code (MYS-45).
 3. The replicas sign (*seal*) the block. With a quorum of seals it is *certified*: others can adopt it without a graph.
 
 The block's header names the leader and slot in `extra_data`, and the vertex's digest in `mix_hash`, so a replica that
@@ -18,6 +19,7 @@ support a block takes the mark in place of the digest, and is this set's last. *
 """
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from raclette.chain.block import Block
 from raclette.chain.header import ZERO_NONCE, Header
@@ -26,12 +28,14 @@ from raclette.engine.effects import Adopt, Finalize
 from raclette.engine.nesting import Mark
 from raclette.primitives.errors import InvariantBroken, Unjudged
 from raclette.primitives.signing import NODE_ID_BYTES
-from raclette.protocols.core import CommitteeCore
 from raclette.protocols.kit.finalisation import ROUND_BYTES, extra_data
 from raclette.protocols.mysticeti.committer import Committer, Slot
 from raclette.protocols.mysticeti.dates import median_date
 from raclette.protocols.mysticeti.graph import Graph
 from raclette.protocols.mysticeti.messages import Ref
+
+if TYPE_CHECKING:
+    from raclette.protocols.mysticeti.engine import MysticetiEngine
 
 # A header encodes its slot: the round, then the leader's rank in the last byte.
 RANK_BITS = 8
@@ -65,7 +69,9 @@ class Order:
     With `depth` 10, `last` in round 50 and `certified` from round 45, `expired_round` is 40, `horizon` 35 and `lag` 5.
     """
 
-    def __init__(self, core: CommitteeCore, graph: Graph, committer: Committer, depth: int, certified: Header) -> None:
+    def __init__(
+        self, core: MysticetiEngine, graph: Graph, committer: Committer, depth: int, certified: Header
+    ) -> None:
         self._core = core
         self._graph = graph
         self._committer = committer
@@ -187,7 +193,8 @@ class Order:
             raise
         core.chain.check(block)  # raises if the block is invalid
         # Make the block the head, and final. Its certificate is stored later, once a quorum has sealed it.
-        core.emit(Adopt(block.hash), Finalize(block.hash, certificate=b""))
+        if not core.results_may_differ:
+            core.emit(Adopt(block.hash), Finalize(block.hash, certificate=b""))
         core.final = block.header
         self.last_was_empty = not block.transactions
         return block

@@ -12,7 +12,7 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.effects import Adopt, Finalize, Publish
 from raclette.primitives.errors import InvalidCertificate
-from raclette.protocols.blocks import import_block
+from raclette.protocols.blocks import import_block, import_decided
 from raclette.protocols.senate.core import Core
 from raclette.protocols.senate.directing import Directing
 from raclette.protocols.senate.messages import Commit, Committed, Votes
@@ -108,7 +108,7 @@ class Finality:
         # `validate_header` checks the header and the director's stake, and returns None on failure. With `decided`, it
         # accepts a timestamp that is ahead of our clock.
         is_header_valid = self.directing.validate_header(block.header, blamed, decided=True) is not None
-        if is_header_valid and import_block(core.chain, block):
+        if is_header_valid and import_decided(core.chain, block, core.emit):
             self.finalize(block.header, certificate)
 
     def finalize(self, header: Header, certificate: bytes) -> None:

@@ -55,7 +55,7 @@ from raclette.primitives.marks import mark
 from raclette.primitives.signing import Claim
 from raclette.primitives.units import SECOND
 from raclette.protocols import Protocol
-from raclette.protocols.blocks import import_block
+from raclette.protocols.blocks import import_decided
 from raclette.protocols.certified import Synced
 from raclette.protocols.records import read_records
 from raclette.protocols.terms.approvals import ApprovalBook, Proposal
@@ -428,8 +428,8 @@ class TermsEngine:
 
     def _on_ancestor(self, block: Block) -> None:
         """Import a decided block that has no certificate. The next certified one makes it final (TERM-36)."""
-        # `import_block` validates the block and adds it to the chain's tree; `Adopt` later makes it the head.
-        if self.terms.current.problem or not import_block(self._chain, block):
+        # `import_decided` validates the block and adds it to the chain's tree; `Adopt` later makes it the head.
+        if self.terms.current.problem or not import_decided(self._chain, block, self._effects.append):
             return
         if block.hash in self._reset_blocks:
             mark("reset-block-fetched")
@@ -468,7 +468,7 @@ class TermsEngine:
     def _on_border(self, peer: bytes | None, block: Block, certificate: bytes) -> None:
         """End the term at a peer's border. The instance sees it first, and certifies the blocks below (TERM-28)."""
         proof = read_border(block.header, certificate)
-        if block.number <= self._chain.finalized.number or not import_block(self._chain, block):
+        if block.number <= self._chain.finalized.number or not import_decided(self._chain, block, self._effects.append):
             return
         # The witness is the block that the protocol's own certificate, `proof.inner`, is for: the border itself, or a
         # filler above it.

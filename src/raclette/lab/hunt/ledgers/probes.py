@@ -211,7 +211,7 @@ def _probe_look_alikes(size: int) -> None:
         _LOOK_ALIKE_EDITS[number % len(_LOOK_ALIKE_EDITS)](choice) for number in (size, size // len(_LOOK_ALIKE_EDITS))
     )
     # Version 2 of the `rules` is the first that refuses look-alike choices. `everyScript` turns off the test
-    # `str.isprintable`, which would refuse some of them for another reason.
+    # `is_printable`, which would refuse some of them for another reason.
     ledger = Poll(CHAIN_ID, parameters={"keepFailed": True, "everyScript": True, "rules": 2})
     state = DictState(ledger.genesis({text_of(0): {"balance": 1}}))
     choices = tuple(text.encode() for text in (first, choice if second == first else second))  # never equal bytes
