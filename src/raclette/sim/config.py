@@ -187,6 +187,8 @@ class SimConfig:
     # Whether honest nodes store their first signatures, as newly deployed ones do. A signature of theirs that is not
     # stored then reveals that they have lost an earlier database (TERM-53). Any `Restore` fault turns this on too.
     new_databases: bool = False
+    # Honest nodes whose ledger gives other results for some blocks. All nodes then treat the ledger as users' code.
+    odd_nodes: tuple[int, ...] = ()
 
     @property
     def honest(self) -> list[int]:

@@ -16,9 +16,9 @@ from raclette.primitives.units import Nanoseconds
 
 # The `Setting.node` that selects every node. `check_settings` relies on its being just below the first index, 0.
 ALL_NODES = -1
-# Names of fields, at any depth, that cannot be set. The simulator itself chooses `genesis` and `byzantine`,
+# Names of fields, at any depth, that cannot be set. The simulator itself chooses the first three,
 # and a node overwrites `limits.history_depth` with `NodeConfig.history`.
-_EXCLUDED_FIELDS = ("genesis", "byzantine", "history_depth")
+_EXCLUDED_FIELDS = ("genesis", "byzantine", "results_may_differ", "history_depth")
 # Settings that must be at least 1: the blocks per write of the state, and the locally built blocks that are cached.
 _NONZERO_PATHS = ("limits.flush_blocks", "limits.built_max")
 # Limits that sync no longer has. Scenarios and replay files of 0.27 and earlier may name them, to no effect.

@@ -48,7 +48,8 @@ def _draw_seats(random: Random, config: SimConfig, before: Mapping[int, int]) ->
     Byzantine validators keep one seat each if the protocol tolerates that. None can join, since a newcomer must approve
     the change and they never do.
     """
-    honest = [node for node in range(config.nodes - config.observers) if node not in config.liars]
+    faulty = {*config.liars, *config.odd_nodes}
+    honest = [node for node in range(config.nodes - config.observers) if node not in faulty]
     seats = draw_any_seats(random, honest)
-    with_liars = seats | {node: 1 for node in before if node in config.liars}
-    return seats if too_many_in_terms(config.protocol, config.liars, [with_liars]) else with_liars
+    with_liars = seats | {node: 1 for node in before if node in faulty}
+    return seats if too_many_in_terms(config.protocol, faulty, [with_liars]) else with_liars

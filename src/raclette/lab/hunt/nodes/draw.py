@@ -47,7 +47,7 @@ from raclette.sim.settings import ALL_NODES, Setting
 from raclette.sim.topology import make_topology
 
 # Ids of independent random sequences, so that a change to one draw does not shift the others.
-_STREAM, _STREAM_LEDGER, _STREAM_IDLE, _STREAM_HASTY, _STREAM_THIN = 103, 105, 109, 131, 254
+_STREAM, _STREAM_LEDGER, _STREAM_IDLE, _STREAM_HASTY, _STREAM_THIN, _STREAM_ODD = 103, 105, 109, 131, 254, 281
 PERIOD_MIN_NS, PERIOD_MAX_NS = 2 * SECOND, 6 * SECOND  # length of the fault period
 # In a protocol that rotates, the fault period spans two or three committees, and each fault is shorter than the time
 # after which a mined block counts as stable.
@@ -62,6 +62,8 @@ IDLE_ONE_IN = 200
 HASTY_ONE_IN = 3
 # One run in so many has validators that relay *thinly*: not to all peers, as in a large committee (REP-10).
 THIN_ONE_IN = 3
+# One run in so many of those with liars has a validator whose ledger gives other results, in place of one of them.
+ODD_ONE_IN = 6
 _IDLE_INTERVALS_MS = (200, 1_000, 1_000, 5_000)
 _IDLE_PARAMETERS = ("idle_interval_ms", "mine_empty")
 # Byzantine behaviours that need an account ledger.
@@ -93,7 +95,7 @@ def draw_config(protocol: str, seed: int) -> NodeSchedule:
     """Draw the run of this seed. Raises ConfigError for an unknown protocol."""
     config = _with_hasty_clients(draw_network(protocol, seed))
     config = _with_idle_blocks(with_machine_faults(config))
-    config = fitted_to_slots(config)
+    config = _with_odd_node(fitted_to_slots(config))
     return NodeSchedule(config, draw_errors(config))  # the errors are exceptions injected into engines
 
 
@@ -206,6 +208,15 @@ def _with_hasty_clients(config: SimConfig) -> SimConfig:
     delay_ns = random.between(100, 500) * MILLISECOND
     links = tuple(SlowLink(at=0, a=other, b=lagging, lasting=config.duration, extra=delay_ns) for other in slow_peers)
     return replace(config, workload=replace(config.workload, hasty=True), faults=(*config.faults, *links))
+
+
+def _with_odd_node(config: SimConfig) -> SimConfig:
+    """Sometimes replace a liar by an honest node with other results. No header proves a peer's writes to contracts."""
+    is_left_out = find_protocol(config.protocol).declared.final_by_work or traits_of(config.ledger).contracts
+    if is_left_out or not config.liars or not Random(config.seed, _STREAM_ODD).chance(1, ODD_ONE_IN):
+        return config
+    odd, *liars = sorted(config.liars)
+    return replace(config, odd_nodes=(odd,), liars={node: config.liars[node] for node in liars})
 
 
 def weighted_ledgers(seed: int = 0) -> list[str]:

@@ -138,6 +138,7 @@ class NodeSchedule(Schedule):
             ("cpu_us", 0),
             ("hash_shares", ()),
             ("slowness", ()),
+            ("odd_nodes", ()),
         ):
             if getattr(config, name) != simplest:
                 yield self._with_config(**{name: simplest})
@@ -163,7 +164,7 @@ class NodeSchedule(Schedule):
     def _fewer_nodes(self) -> Iterator[NodeSchedule]:
         """Yield a copy with one observer made a voter, and one without the last node if nothing refers to it."""
         config = self.config
-        if config.changes or config.core:  # both name nodes by number
+        if config.changes or config.core or config.odd_nodes:  # these name nodes by number
             return
         last = config.nodes - 1
         referenced_nodes = {node for fault in config.faults for node in fault.involved}
@@ -198,6 +199,7 @@ class NodeSchedule(Schedule):
         ]
         lines += ["settings " + ", ".join(map(str, config.settings))] if config.settings else []
         lines += [f"only the core {list(config.core)} must finish, and clients stop"] if config.core else []
+        lines += [f"n{node:02d} gets other results for some blocks" for node in config.odd_nodes]
         lines += config.usage.describe()
         for node, spec in sorted(config.liars.items()):
             lines += [f"n{node:02d} lies: {spec}", *(f"  {move.sentence()}" for move in plan_of(spec))]
