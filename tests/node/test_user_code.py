@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from club import CAPITAL, Club, Clubs
 
+from raclette.chain.archive import RESULTS_SUFFIX
 from raclette.chain.chain import Chain
 from raclette.chain.header import EMPTY_ROOT
 from raclette.chain.receipt import Move
@@ -212,6 +213,35 @@ def test_chain_of_an_older_python_opens_and_a_new_node_follows_it(has_results, m
     cluster.start_on(None, 1).run_until(lambda: len(cluster.heads()) == 1)
     assert [cluster.value(1, key) for key in ("quotient", "label")] == [STORED["quotient"], None]
     assert len(cluster.notes("results-taken")) == 2
+    assert_no_fork_or_blame(cluster)
+
+
+def test_node_derives_the_writes_of_an_older_release_from_undo_records():
+    cluster = Clubs("pbft", replicas=1, observers=1).start_on("older", 0)
+    cluster.settle([0], *NAME)
+    cluster.settle([0], "name", "later")
+    cluster.node(0).chain.flush()
+    forget_results(cluster.stores[0])
+    cluster.start_on("newer", 1).run_until(lambda: len(cluster.heads()) == 1)
+    assert len(cluster.notes("results-taken")) == 1
+
+
+def forget_results(store):
+    batch = Batch()
+    batch.delete_all(Table.RECEIPTS, [key for key, _ in store.scan(Table.RECEIPTS) if key.endswith(RESULTS_SUFFIX)])
+    store.write(batch)
+
+
+@pytest.mark.parametrize("protocol", ["pbft", "hotstuff", "simplex"])  # an older `mysticeti` has no side blocks
+def test_validator_of_an_older_release_takes_the_results_of_a_proposal_that_it_has_stored(protocol):
+    cluster = Clubs(protocol).start_on("older", *ALL)
+    sent = cluster.send(0, *NAME)
+    for _ in range(1_000):
+        if not any(cluster.node(3).chain.headers_beside()):
+            cluster.run(1)
+    forget_results(cluster.stores[3])
+    cluster.crash(3, keep=1_000)
+    cluster.start_on("newer", 3).run_until(lambda: cluster.is_final(3, sent))
     assert_no_fork_or_blame(cluster)
 
 
