@@ -71,7 +71,7 @@ def name_transactions(block: Block) -> str:
     """Name the transactions that may have caused a difference. A header's roots do not tell which one it was."""
     hashes = block.transaction_hashes
     others = f" and {len(hashes) - NAMED_MAX:,} more" if len(hashes) > NAMED_MAX else ""
-    return f"its transactions: {', '.join(f'0x{one.hex()}' for one in hashes[:NAMED_MAX]) or 'none'}{others}"
+    return (", ".join(f"0x{one.hex()}" for one in hashes[:NAMED_MAX]) or "no transaction") + others
 
 
 def stored_results(archive: Archive, block_hash: bytes) -> Results | None:

@@ -135,7 +135,7 @@ def facts_of(node: Node) -> Facts:
 def _open_dispute(node: Node, report: HealthReport) -> Dispute | None:
     """Return the dispute about a block above the final one, while peers keep offering that block or have sealed it."""
     if report.disputed is not None and (own := node.chain.block(report.disputed.hash)) is not None:
-        detail = f"other validators have sealed another block than this node's; {name_transactions(own)}"
+        detail = f"other validators have sealed another block; this node's has {name_transactions(own)}"
         return Dispute(own.number, RESULTS_DIFFER, detail, node.out.now)
     if (dispute := node.dispute) is None or dispute.height <= node.chain.finalized.number:
         return None

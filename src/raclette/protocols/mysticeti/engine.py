@@ -358,8 +358,8 @@ class MysticetiEngine(Replica):
             # Tell the kit of the new final block, so that it drops the state of earlier rounds.
             self._moved(blocks[-1].header)
         for block in blocks:
-            # MYS-34: a seal also proves the block's ancestors.
-            if block is blocks[-1] or block.number % MILESTONE == 0:
+            # MYS-34: a seal also proves the block's ancestors. MYS-45: only a block's own shows where results differ.
+            if block is blocks[-1] or block.number % MILESTONE == 0 or self.results_may_differ:
                 self._seal(block.header)
         lacking = self.vertex_requests.lacking()
         self.vertex_requests.ask_first(lacking)
