@@ -149,6 +149,7 @@ def test_invalid_branch_ends_its_own_lag_and_no_other(withheld, remaining):
         eventually(lambda: bob.lag == Lag(0, 5, is_fetching=True), "checked headers")
         withheld.clear()
         eventually(lambda: bob.lag == remaining, "the refusal of the second vote")
+        assert (bob._live.node.dispute[:2], len(bob.peers)) == ((2, "results-differ"), 1)
         eve.close()
         eventually(lambda: not bob.peers, "the end of the link")
         assert (bob.lag, len(bob.get_data())) == (remaining, 1)

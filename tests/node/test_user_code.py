@@ -245,6 +245,19 @@ def test_validator_of_an_older_release_takes_the_results_of_a_proposal_that_it_h
     assert_no_fork_or_blame(cluster)
 
 
+def test_side_block_without_results_is_dropped_with_its_descendants():
+    cluster = Clubs("mysticeti").start_on("older", 0, 1).start_on("newer", 2, 3)
+    cluster.send(0, *NAME)
+    cluster.run(3_000)
+    chain, batch = cluster.node(0).chain, Batch()
+    lowest, *higher = chain.headers_beside()
+    batch.delete(Table.RECEIPTS, lowest.hash + RESULTS_SUFFIX)
+    cluster.stores[0].write(batch)
+    chain.store_missing_results()
+    assert higher
+    assert not any(chain.headers_beside())
+
+
 def test_recent_block_of_an_older_release_with_other_writes_is_not_called_damaged():
     cluster = with_stored_validator("other writes")
     with pytest.raises(StoreRefused, match="other results for block 3"):
