@@ -120,6 +120,34 @@ def test_node_restores_its_own_blocks_without_running_the_ledger():
     assert_no_fork_or_blame(cluster)
 
 
+def test_node_whose_ledger_has_lost_an_action_is_not_called_damaged():
+    class Edited(Club):
+        def do_name(self, book, who, text, more):
+            pass
+
+    cluster = Clubs("pbft", replicas=1).start_on("older", 0)
+    cluster.settle([0], *NAME)
+    cluster.crash(0, keep=1_000)
+    with pytest.raises(StoreRefused, match="restore the former code"):
+        cluster.start_on("older", 0, kind=Edited).value(0, "name")
+
+
+def test_action_that_never_ends_here_is_run_once_for_equal_useless_answers(monkeypatch):
+    class Endless(Club):
+        def do_note(self, book, who):
+            self.runs += 1
+            while True:
+                pass
+
+    cluster = Clubs("pbft", observers=1).start_on("older", *ALL)
+    cluster.settle(ALL, "note")
+    with monkeypatch.context() as patch:
+        patch.setattr(result_requests, "encoded_results", lambda chain, block_hash: b"")
+        cluster.start_on("older", 4, kind=Endless).run(70_000)
+    assert cluster.node(4).ledger.runs == 2  # the block's validation, and the run that guesses a success
+    cluster.run_until(lambda: len(cluster.heads()) == 1)
+
+
 def adding(writes):
     return lambda true: true._replace(changes=true.changes | writes).encode()
 
@@ -260,5 +288,5 @@ def test_side_block_without_results_is_dropped_with_its_descendants():
 
 def test_recent_block_of_an_older_release_with_other_writes_is_not_called_damaged():
     cluster = with_stored_validator("other writes")
-    with pytest.raises(StoreRefused, match="other results for block 3"):
+    with pytest.raises(StoreRefused, match="no longer reproduces block 3"):
         cluster.start_on(None, 0)

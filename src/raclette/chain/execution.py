@@ -312,7 +312,7 @@ class Executor:
             if not _proves(header, successes):
                 return self.execute(block, reward, layer, trie)
             results = Results(tuple(successes))
-        _check_receipts(header, results.receipts)  # first, since a success lifts the limit on steps
+        _check_receipts(header, results.receipts)  # first, since a success raises the limit on steps
         if results.changes is None:
             succeeded = compress(block.transaction_hashes, (receipt.succeeded for receipt in results.receipts))
             return self.execute(block, reward, layer, trie, set(succeeded))

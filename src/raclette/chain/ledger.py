@@ -133,7 +133,7 @@ class BlockContext:
     # may then skip invalid ones, but none by a local policy such as a work budget, or the blocks would differ.
     is_ordered: bool = False
     # For a block that is known to be valid: the hashes of its transactions that have succeeded, as its header proves.
-    # Users' code then decides no outcome, and has no limit on steps.
+    # Users' code then decides no outcome, and gets more steps.
     succeeded: Container[bytes] | None = None
 
     @classmethod

@@ -231,18 +231,20 @@ class BlockStates:
         return trie
 
     def _execute_again(self, node: TreeNode, block: Block, layer: StateLayer, trie: StateTrie) -> Outcome:
-        """Return a stored block's outcome. Raises InvalidBlock, and StoreRefused if this Python may be the cause."""
+        """Return a stored block's outcome. Raises InvalidBlock, and StoreRefused if users' code may be the cause."""
         if not self.uses_results:
             return self._executor.execute(block, node.reward, layer, trie)
         results = stored_results(self._archive, block.hash)
         try:
             return self._executor.restore(block, node.reward, layer, trie, results)
         except InvalidBlock as error:
-            if results is not None and results.changes is not None:
+            # Even with stored results, the ledger decodes the transactions, and an edited one may refuse them.
+            has_run_code = results is None or results.changes is None or error.reason.startswith("transaction-")
+            if not has_run_code or ordered_root(block.transactions) != block.header.transactions_root:
                 raise
             raise StoreRefused(
-                f"the ledger's code gives other results for block {block.number:,} than under the release that has "
-                f"stored it ({error}); see `raclette docs upgrade#change-the-version-of-python`"
+                f"the ledger's code no longer reproduces block {block.number:,} ({error}). If it was edited, restore "
+                "the former code; otherwise see `raclette docs upgrade#change-the-version-of-python`"
             ) from error
 
     def _replay(self, node: TreeNode) -> None:

@@ -64,6 +64,7 @@ from raclette.ledgers.step_budget import StepBudget, Undecided
 from raclette.ledgers.steps import (
     CALLS_CHECKED,
     ITEMS_PER_STEP,
+    PROVEN_FACTOR,
     STEP_LIMIT,
     STEPS_MAX,
     Steps,
@@ -313,7 +314,7 @@ class OwnLedger(Accounts):
         # - `context.is_ordered`: all replicas build the block from the same ordered actions, and must get one result.
         # - `is_local`: this node builds its own proposal. Only then may its step budget leave actions out.
         is_local = not strict and not context.is_ordered
-        has_step_limit = self._validates_steps and context.succeeded is None
+        steps_max = self.steps_max * (1 if context.succeeded is None else PROVEN_FACTOR)
         steps_used = 0
 
         def run(transaction: Transaction) -> bool | str:
@@ -329,7 +330,7 @@ class OwnLedger(Accounts):
             before_action = state.checkpoint()
             if context.succeeded is not None and transaction.hash not in context.succeeded:
                 return False
-            steps = steps_for(self.steps_max, strict=strict, has_step_limit=has_step_limit, is_local=is_local)
+            steps = steps_for(steps_max, strict=strict, has_step_limit=self._validates_steps, is_local=is_local)
             try:
                 with self._step_budget.run(transaction.hash, steps):
                     rejection = self._attempt(transaction, state, steps)

@@ -55,6 +55,8 @@ ITEMS_PER_STEP = 16
 # Validation allows this multiple of the limit, so that an honest proposal mostly stays valid on another Python:
 # 3.14 counts a generator inside `any` twice as high as 3.11, which has built stored blocks.
 VALIDATION_FACTOR = 4
+# An action whose success a decided block proves gets this multiple of that. It may still never end on this machine.
+PROVEN_FACTOR = 25
 # Packages whose work depends on earlier calls or on the node's settings. Calls into them are not counted.
 _UNCOUNTED_PACKAGES = frozenset(
     ("importlib", "abc", "re", "enum", "typing", "encodings", "_strptime", "logging", "structlog", "warnings")

@@ -20,13 +20,14 @@ from raclette.node.peers.links import Links
 from raclette.node.sync.messages import ANSWER_BYTES_MAX, GetBodies
 from raclette.node.trusted_block import FIRST_REQUEST
 from raclette.primitives.errors import PeerFault
-from raclette.primitives.units import MILLISECOND, MINUTE, SECOND
+from raclette.primitives.hashing import sha256
+from raclette.primitives.units import MILLISECOND, SECOND
 
 OWNER = "results"
 REQUEST = FIRST_REQUEST  # the id of all these requests, which sync's own never reach
 TURN = 500 * MILLISECOND
-# The time until a peer is asked again for the same block. An open answer may have 2 MiB, and take a slow link.
-AFTER_ANSWER, AFTER_REQUEST = 5 * SECOND, MINUTE
+# The time until a peer is asked again for the same block. An answer may take a slow link, and seconds to check.
+REPEAT = 30 * SECOND
 
 
 def encoded_results(chain: Chain, block_hash: bytes) -> bytes:
@@ -40,6 +41,7 @@ class _Wanted(NamedTuple):
     block: Block
     decision: Event  # the engine's event that has shown the block to be decided
     due: dict[bytes, int]  # by peer, the time (ns) from which it may be asked again
+    tried: set[bytes]  # the digests of useless answers, each of which may have caused an execution
 
 
 class ResultRequests:
@@ -60,7 +62,7 @@ class ResultRequests:
     def want(self, block: Block, decision: Event) -> None:
         """Begin to ask for a block's results, unless that is under way."""
         if not self.awaits(block.hash):
-            self._replace(_Wanted(block, decision, due={}))
+            self._replace(_Wanted(block, decision, due={}, tried=set()))
             self.ask_next()
 
     def _replace(self, wanted: _Wanted | None) -> None:
@@ -83,7 +85,7 @@ class ResultRequests:
         now, validators = self._out.now, set(self._port.engine.validators())
         if peers := [peer for peer in self._links if wanted.due.get(peer, 0) <= now]:
             peer = min(peers, key=lambda one: (one != self._last_source, one not in validators))
-            wanted.due[peer] = now + AFTER_REQUEST
+            wanted.due[peer] = now + REPEAT
             self.owed[peer] += 1
             frame = wire.encode_get_bodies(GetBodies(REQUEST, (), results_of=wanted.block.hash))
             self._out.transmit((peer,), Lane.BLOCKS, frame, "get-bodies")
@@ -99,10 +101,7 @@ class ResultRequests:
         """Add the wanted block to the chain if its header proves a peer's answer, and show it to the engine again."""
         if (wanted := self._still_wanted()) is None:
             return
-        try:
-            self._chain.add_decided(wanted.block, Results.decode(encoded) if encoded else None)
-        except PeerFault:
-            wanted.due[peer] = self._out.now + AFTER_ANSWER
+        if len(encoded) > ANSWER_BYTES_MAX or sha256(encoded) in wanted.tried or not self._add(wanted, encoded):
             self.ask_next()
             return
         self._last_source = peer
@@ -111,8 +110,15 @@ class ResultRequests:
             self._port.enqueue(wanted.decision._replace(now=self._out.now))
         self._replace(None)
 
+    def _add(self, wanted: _Wanted, encoded: bytes) -> bool:
+        try:
+            self._chain.add_decided(wanted.block, Results.decode(encoded) if encoded else None)
+        except PeerFault:
+            wanted.tried.add(sha256(encoded))
+            return False
+        return True
+
     def gone(self, peer: bytes) -> None:
-        """Forget the requests to a disconnected peer."""
-        del self.owed[peer]
-        if self._wanted is not None:
+        """Forget a disconnected peer's open requests, so that they are repeated when it returns."""
+        if self.owed.pop(peer, 0) and self._wanted is not None:
             self._wanted.due.pop(peer, None)

@@ -19,6 +19,7 @@ from raclette.primitives.hashing import HASH_BYTES, keccak256
 
 # Cached key hashes, about 250 bytes each; active accounts recur.
 PATHS_REMEMBERED_MAX = 100_000
+KEY_BYTES_REMEMBERED_MAX = 256  # a peer's false results may have keys of megabytes
 
 
 class StateTrie(Trie):
@@ -89,6 +90,8 @@ class PathCache:
         """Return the trie path of a state key."""
         path = self._paths.get(key)
         if path is None:
+            if len(key) > KEY_BYTES_REMEMBERED_MAX:
+                return path_of(keccak256(key))
             if len(self._paths) > PATHS_REMEMBERED_MAX:
                 self._paths.clear()
             path = self._paths[key] = path_of(keccak256(key))
