@@ -26,7 +26,7 @@ from raclette.chain.receipt import Receipt
 from raclette.chain.storage_keys import HAS_STORAGE, code_key, is_code, is_slot, slot_key, with_root
 from raclette.chain.trie.bulk import nodes_of_rows, root_of_nodes, root_of_state
 from raclette.cli.benchmarks.signed_chain import VALIDATORS, SignedChain, account, certify, write_genesis
-from raclette.deploy import join_folder
+from raclette.deploy import join_folder, state_sync
 from raclette.exams.store import batch_of
 from raclette.exams.transport import Listener
 from raclette.live import snapshots
@@ -455,6 +455,18 @@ def test_join_asks_a_trackers_nodes_and_leaves_short_chains_to_sync(shell: Shell
         assert (join(shell, address)["why"], offer.offsets) == ("the chain has only 12 final blocks", [])
         offer.blocks = (0, FINAL)
         assert join(shell, address)["way"] == "snapshot"
+
+
+def test_join_skips_the_blocks_of_a_custom_ledger_on_request_however_few_they_are(shell, source, monkeypatch):
+    monkeypatch.setattr(state_sync, "runs_user_code", lambda genesis: True)
+    offer = Fixed(source.file())
+    with served(source, None, offer, role=Role.TRACKER) as address:
+        offer.blocks = (0, HEADERS)
+        assert join(shell, address)["block"] == FINAL
+    source.built.extend(2)
+    with served(source, server_of(source)) as address:
+        assert join(shell, address, way=())["way"] == "blocks"
+        assert join(shell, address)["block"] == FINAL + 2
 
 
 def test_join_tries_the_next_peer_after_each_bad_one(shell: Shell, source: Source, monkeypatch: Any) -> None:

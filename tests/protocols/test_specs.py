@@ -27,6 +27,7 @@ PAGES = {
     "repetition": ("REP", 5),
     "relay": ("RELAY", 16),
     "forks": ("FORK", 8),
+    "user-code": ("CODE", 8),
 }
 # The code of the pages whose rules are not all in a protocol's folder.
 FOLDERS = {
@@ -36,6 +37,7 @@ FOLDERS = {
     "treasury": ("ledgers/community/treasury",),
     "repetition": ("node", "protocols"),
     "forks": ("node",),
+    "user-code": ("chain", "node", "primitives", "protocols/mysticeti"),
     "relay": ("node", "chain", "live"),
 }
 each_page = pytest.mark.parametrize("name", PAGES)

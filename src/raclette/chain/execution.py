@@ -304,7 +304,7 @@ class Executor:
     ) -> Outcome:
         """Return the outcome of a block that is known to be valid. Raises InvalidBlock unless its header proves that.
 
-        Without the block's writes, its receipts guide an execution. Without those, only successes are tried first.
+        CODE-6: without the block's writes, its receipts guide an execution. Without those, successes are tried first.
         """
         header, transactions = block.header, self.decode_all(block)
         if results is None:

@@ -2,7 +2,7 @@
 
 Users' code can give other results under another Python. So a chain that runs such code stores each block's results.
 Its nodes restore their own blocks from them, and take a peer's for a decided block that they cannot reproduce. The
-header's roots prove them (spec/user-code.md).
+header's roots prove them (CODE-2 in spec/user-code.md).
 
 A record is the RLP list of its format, the receipts, and the writes in the form of an undo record (empty if unknown).
 """
@@ -53,7 +53,7 @@ class Results(NamedTuple):
         return batch
 
     def provable(self, before: StateReader) -> Results:
-        """Return as much of a peer's results as a header can prove, given the state before the block.
+        """Return as much of a peer's results as a header can prove, given the state before the block (CODE-5).
 
         No root covers receipts' moves, a write that changes nothing, or contracts' code. A contract's record has its
         storage root, and would match whatever slots come with it.

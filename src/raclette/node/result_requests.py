@@ -1,4 +1,4 @@
-"""Requests for the results of a decided block that this node cannot reproduce (spec/user-code.md).
+"""Requests for the results of a decided block that this node cannot reproduce (CODE-4 in spec/user-code.md).
 
 Only the lowest such block is wanted, since no later one can be tried before it. Peers are asked in turn, validators
 first, and the turn passes on while an answer is open. A useless answer is no fault: the peer may lack the results.

@@ -2,7 +2,8 @@
 
 It uses Unicode 3.2, which Python keeps beside the newest version, and the tables here. `ucd_3_2_0.normalize` still
 reorders and composes later characters by the running Python's tables. So it gets only characters of a fixed version of
-Unicode, whose normalisation no later version may change. Never change this module: it decides which blocks are valid.
+Unicode, whose normalisation no later version may change.
+Never change this module: it decides which blocks are valid (CODE-1 in spec/user-code.md).
 """
 
 import re

@@ -262,6 +262,7 @@ DRILLS = (
 WITHOUT_DRILL = {
     *("Backup and restore", "Back up the chain", "Back up keys and settings", "List the validators"),
     *("Change the version of Python", "Steps by release", "Upgrade a server", "Upgrades and new rules"),
+    "When results differ",
 }
 CASES = [(recipe, size, protocol) for _, recipe, size, protocols in DRILLS for protocol in protocols]
 

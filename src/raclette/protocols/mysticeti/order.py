@@ -7,7 +7,7 @@ All replicas must derive the same chain from this graph:
    by slot, whether the leader's vertex is committed or skipped.
 2. A committed vertex *orders* its *history*: itself and its ancestors within `depth` rounds, except those that an
    earlier leader has ordered. Their transactions become one block, which is final at once,
-   unless the ledger runs users' code (MYS-45).
+   unless the ledger runs users' code (MYS-45, CODE-7).
 3. The replicas sign (*seal*) the block. With a quorum of seals it is *certified*: others can adopt it without a graph.
 
 The block's header names the leader and slot in `extra_data`, and the vertex's digest in `mix_hash`, so a replica that
