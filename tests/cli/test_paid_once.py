@@ -712,3 +712,11 @@ def test_again_answers_no_listing_that_a_report_of_the_last_round_has_followed(c
     assert "add --again" in " ".join(pay(shell).err.split())
     assert (pay(shell, "--again").code, balances(shell)[:2]) == (REFUSED, [2, 2])
     assert (pay(shell, "--skip-doubtful", "all").code, balances(shell)[:2]) == (0, [2, 4])
+
+
+@on_bank
+def test_skip_answers_the_listing_of_the_next_round_after_a_look_at_the_last(chain, shell):
+    Path("wages.csv").write_text(f"{PAYEES[0]},1\n{PAYEES[1]},2")
+    assert pay(shell).code == shell("send", PAYEES[0], "1").code == 0
+    assert [pay(shell, *options).code for options in (["--again"], [], ["--skip-doubtful", "all"])] == [REFUSED, 0, 0]
+    assert balances(shell)[:2] == [2, 4]

@@ -17,7 +17,7 @@ The log is the file `waiting/signed/KEY`. Each line is a JSON object with `forma
 | `listed` | [[payment, id, wei], lines] for the rows that were shown as doubtful or skipped |
 | `suspects` | with `listed`: the further payments that were shown for those rows |
 | `passed` | with `listed`: [payment, id, wei] for the rows that were shown as unpaid, despite a past table's payment |
-| `withdrawn` | the id of a next round whose listing no longer awaits an answer |
+| `withdrawn` | the id of a next round whose last listing `--again` alone no longer answers |
 | `warned` | after a refusal: `ID` for hidden transactions, `behind ID` for the node's lag, or `displaced HASH ID` |
 | `checked` | the user has confirmed that no hidden transaction below this nonce was made under an id |
 
@@ -61,6 +61,7 @@ class SigningLog:
         self.listed_lines: dict[Question, list[int]] = {}  # those of each question's last listing
         self.shown_suspects: set[str] = set()
         self.passed: set[Question] = set()
+        self.withdrawn: set[str] = set()
         self.skipped_lines: dict[str, set[int]] = {}  # by a table's least id
         self.warned: set[str] = set()
         self.unfinished: dict[str, int] = {}  # by id, the height at which its table was begun
@@ -121,10 +122,11 @@ class SigningLog:
         for fields, lines in entry.get("listed", ()):
             question = Question(*fields)
             self.listed[question], self.listed_lines[question] = max(self.listed[question], len(lines)), lines
+            self.withdrawn.discard(question.id)
         self.shown_suspects.update(entry.get("suspects", ()))
         self.passed.update(Question(*question) for question in entry.get("passed", ()))
         if "withdrawn" in entry:
-            self.listed = Counter({one: rows for one, rows in self.listed.items() if one.id != entry["withdrawn"]})
+            self.withdrawn.add(entry["withdrawn"])
         if "warned" in entry:
             self.warned.add(entry["warned"])
         for payment_id in entry.get("finished", ()):

@@ -309,7 +309,7 @@ class TablePlan:
                 continue
             # An option that precedes its question may be left over from an earlier command.
             question, number = earlier.question(row), line.payment.line
-            was_asked = unanswered[question] > 0
+            was_asked = unanswered[question] > 0 and (bool(answers.skipped) or row.id not in log.withdrawn)
             unanswered[question] -= 1
             may_repeat = answers.again and line.state == "doubtful" and not self.is_stale
             if answers.names_lines and was_asked and number not in log.listed_lines[question]:

@@ -181,7 +181,7 @@ async def _confirm(
     print_notes([f"{sums}."])
     if repeated := sum(line.earlier is not None for line in missing):
         print_notes(
-            [f"Because of --again, {repeated:,} of them are paid although the account has paid the like before."]
+            [f"As you have chosen, {repeated:,} of them are paid although the account has paid the like before."]
         )
     await warn_of_released(client, account)
     if missing and not options.yes:
