@@ -2,22 +2,34 @@
 
 import json
 import lzma
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from club import CAPITAL, Club, Clubs
 
 from raclette.chain.archive import RESULTS_SUFFIX
+from raclette.chain.block import Block
 from raclette.chain.chain import Chain
+from raclette.chain.genesis import even_alloc
 from raclette.chain.header import EMPTY_ROOT
+from raclette.chain.presets import sample_key
 from raclette.chain.receipt import Move
 from raclette.chain.results import Results
 from raclette.chain.storage_keys import HAS_STORAGE, code_key, slot_key, with_root
+from raclette.chain.validator_registry import with_nodes
+from raclette.engine.contract import Draft
+from raclette.engine.effects import Accuse
+from raclette.engine.events import BlockReceived
 from raclette.ledgers.bank.account import encode_account
+from raclette.ledgers.kit import sign_action
 from raclette.node import result_requests
 from raclette.node.health.health_facts import facts_of
 from raclette.node.host import Drop
 from raclette.primitives.errors import StoreRefused
+from raclette.primitives.units import MILLISECOND
+from raclette.protocols.ballot.admission import DISPUTED_MAX
+from raclette.protocols.ballot.rules import extra_data
 from raclette.protocols.mysticeti.sealed_branch import SealedBranch
 from raclette.store.contract import Batch, Table
 
@@ -221,6 +233,22 @@ def test_no_node_takes_the_results_of_a_block_without_a_certificate(protocol):
     assert {cluster.value(index, "stolen") for index in ALL} == {None}
     assert {index for index, _ in cluster.notes("results-taken")} <= {0}
     assert_no_fork_or_blame(cluster)
+
+
+def test_ballot_executes_few_disputed_candidates_of_one_peer():
+    cluster = Clubs("ballot", replicas=1, observers=1)
+    alloc = with_nodes(even_alloc(4, 1_000), [cluster.signers[0].public_key])
+    cluster.genesis = replace(cluster.genesis, protocol_parameters={"initial_difficulty": 1}, alloc=alloc)
+    cluster.start_on("older", 0, 1)
+    voter, liar, now_ms = cluster.node(0), cluster.node(1), cluster.now // MILLISECOND
+    action = sign_action(sample_key(9), chain_id=cluster.genesis.chain_id, nonce=0, action=["note"])
+    extra = extra_data(liar.node_id, now_ms)
+    block = liar.chain.build(liar.chain.head, Draft(now_ms // 1_000, extra_data=extra, transactions=(action,)))
+    for number in range(100):
+        false = Block(replace(block.header, state_root=number.to_bytes(32)), block.transactions)
+        effects = voter.engine.handle(BlockReceived(cluster.now, liar.node_id, false, b""))
+        assert not any(isinstance(effect, Accuse) for effect in effects)
+    assert voter.ledger.runs == DISPUTED_MAX
 
 
 def with_stored_validator(name):

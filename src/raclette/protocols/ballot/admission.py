@@ -15,7 +15,7 @@ The genesis file selects *voting version* 1, in which voters prefer the earliest
 True), in which they prefer the highest difficulty. BAL-n are rules of spec/ballot.md.
 """
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Sequence
 from enum import Enum, auto
 from typing import NamedTuple
@@ -34,6 +34,8 @@ OUTDONE_MAX = 16
 BESIDE_MAX = 64
 # BAL-58: the candidates of one height that all voters together can pay for. Each costs 1/64 of the total weight.
 VOTED_MAX = 64
+# Most candidates of one peer and height that users' code may dispute. Such a candidate costs its sender no penalty.
+DISPUTED_MAX = 16
 
 
 class RankedCandidate(NamedTuple):
@@ -71,6 +73,7 @@ class Admission:
         # `Polls` appends the hash of each candidate that it requests because this node would vote for it. On the
         # head, these are exempt from all limits. As many are kept as rounds of a voter's votes; older ones drop out.
         self.required: deque[bytes] = deque(maxlen=ROUNDS_KEPT)
+        self.disputed = Counter[tuple[int, bytes | None]]()  # the number of such candidates, by height and peer
 
     def choose_budget(
         self, parent: Header, new: RankedCandidate, siblings: Sequence[RankedCandidate], voters: Sequence[bytes]
@@ -142,3 +145,4 @@ class Admission:
         """Release the budgets of the heights under `below`, where no candidate is admitted any more."""
         self._side_heights = [height for height in self._side_heights if height >= below]
         self._paid = {height: paid for height, paid in self._paid.items() if height >= below}
+        self.disputed = Counter({key: count for key, count in self.disputed.items() if key[0] >= below})

@@ -31,7 +31,7 @@ from raclette.primitives.errors import (
     UnknownParent,
 )
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.ballot.admission import Admission, Budget, RankedCandidate
+from raclette.protocols.ballot.admission import DISPUTED_MAX, Admission, Budget, RankedCandidate
 from raclette.protocols.ballot.certificate import Certificate, check_certificate, make_certificate
 from raclette.protocols.ballot.core import Core
 from raclette.protocols.ballot.election import Votes, tally
@@ -127,7 +127,8 @@ class Polls:
             return False
         voters = self._voters_of(header)
         budget = Budget.FREE if from_store else self._choose_budget(header, parent, voters)
-        if budget is None:
+        has_disputed_many = self._admission.disputed[header.number, peer] >= DISPUTED_MAX
+        if budget is None or (has_disputed_many and not self._is_elected(header, parent)):
             core.refuse(peer, "too-many-candidates", blame=False)
             return False
         try:
@@ -136,8 +137,10 @@ class Polls:
                 raise FalseBody("transactions-count", f"{len(block.transactions)} transactions")
             core.chain.check(block)  # executes the block, and keeps it if it is valid
         except (NotYet, UnknownParent) as fault:  # NotYet: the block is early, or `Unjudged`.
-            if isinstance(fault, Unjudged) and self._is_elected(header, parent):
-                core.emit(FetchResults(block))
+            if isinstance(fault, Unjudged):
+                self._admission.disputed[header.number, peer] += 1
+                if self._is_elected(header, parent):
+                    core.emit(FetchResults(block))
             core.refuse(peer, fault.reason, blame=False)
             return False
         except FalseBody as fault:  # The header may be valid with another body, so its hash is not marked invalid.
