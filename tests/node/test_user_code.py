@@ -26,6 +26,7 @@ from raclette.ledgers.kit import sign_action
 from raclette.node import result_requests
 from raclette.node.health.health_facts import facts_of
 from raclette.node.host import Drop
+from raclette.node.sync.messages import GetBodies
 from raclette.primitives.errors import StoreRefused
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.ballot.admission import DISPUTED_MAX
@@ -280,6 +281,8 @@ def test_node_derives_the_writes_of_an_older_release_from_undo_records():
     forget_results(cluster.stores[0])
     cluster.start_on("newer", 1).run_until(lambda: len(cluster.heads()) == 1)
     assert len(cluster.notes("results-taken")) == 1
+    request = GetBodies(1, (), results_of=cluster.node(0).chain.head.hash)
+    assert [cluster.node(index).sync.lookups(request) > 1_000 for index in (0, 1)] == [True, False]
 
 
 def forget_results(store):
