@@ -29,7 +29,7 @@ from raclette.node.host import Drop
 from raclette.node.sync.messages import GetBodies
 from raclette.primitives.errors import StoreRefused
 from raclette.primitives.units import MILLISECOND
-from raclette.protocols.ballot.admission import DISPUTED_MAX
+from raclette.protocols.ballot.admission import DISPUTE_PERIOD, DISPUTED_MAX
 from raclette.protocols.ballot.rules import extra_data
 from raclette.protocols.mysticeti.sealed_branch import SealedBranch
 from raclette.store.contract import Batch, Table
@@ -236,7 +236,7 @@ def test_no_node_takes_the_results_of_a_block_without_a_certificate(protocol):
     assert_no_fork_or_blame(cluster)
 
 
-def test_ballot_executes_few_disputed_candidates_of_one_peer():
+def test_ballot_executes_few_disputed_candidates_of_one_peer_at_a_time():
     cluster = Clubs("ballot", replicas=1, observers=1)
     alloc = with_nodes(even_alloc(4, 1_000), [cluster.signers[0].public_key])
     cluster.genesis = replace(cluster.genesis, protocol_parameters={"initial_difficulty": 1}, alloc=alloc)
@@ -250,6 +250,8 @@ def test_ballot_executes_few_disputed_candidates_of_one_peer():
         effects = voter.engine.handle(BlockReceived(cluster.now, liar.node_id, false, b""))
         assert not any(isinstance(effect, Accuse) for effect in effects)
     assert voter.ledger.runs == DISPUTED_MAX
+    voter.engine.handle(BlockReceived(cluster.now + DISPUTE_PERIOD, liar.node_id, block, b""))
+    assert voter.chain.header(block.hash) is not None
 
 
 def with_stored_validator(name):

@@ -21,6 +21,7 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from raclette.chain.header import Header
+from raclette.primitives.units import SECOND
 from raclette.protocols.ballot.core import Core
 from raclette.protocols.ballot.tree import BallotTree
 from raclette.protocols.ballot.vote_store import HEIGHTS_KEPT, ROUNDS_KEPT
@@ -34,8 +35,8 @@ OUTDONE_MAX = 16
 BESIDE_MAX = 64
 # BAL-58: the candidates of one height that all voters together can pay for. Each costs 1/64 of the total weight.
 VOTED_MAX = 64
-# Most candidates of one peer and height that users' code may dispute. Such a candidate costs its sender no penalty.
-DISPUTED_MAX = 16
+# Most candidates of one peer that users' code may dispute in one period. Such a candidate costs its sender no penalty.
+DISPUTED_MAX, DISPUTE_PERIOD = 16, 10 * SECOND
 
 
 class RankedCandidate(NamedTuple):
@@ -73,7 +74,7 @@ class Admission:
         # `Polls` appends the hash of each candidate that it requests because this node would vote for it. On the
         # head, these are exempt from all limits. As many are kept as rounds of a voter's votes; older ones drop out.
         self.required: deque[bytes] = deque(maxlen=ROUNDS_KEPT)
-        self.disputed = Counter[tuple[int, bytes | None]]()  # the number of such candidates, by height and peer
+        self._disputed, self._dispute_period = Counter[bytes | None](), 0
 
     def choose_budget(
         self, parent: Header, new: RankedCandidate, siblings: Sequence[RankedCandidate], voters: Sequence[bytes]
@@ -106,6 +107,13 @@ class Admission:
             paid = self._paid.setdefault(height, {})
             for voter, share in self.split_cost(height, voters).items():
                 paid[voter] = paid.get(voter, 0) + share
+
+    @property
+    def disputed(self) -> Counter[bytes | None]:
+        """Each peer's number of disputed candidates in the present period."""
+        if (period := self._core.now // DISPUTE_PERIOD) != self._dispute_period:
+            self._disputed, self._dispute_period = Counter(), period
+        return self._disputed
 
     def is_near_head(self, parent: Header) -> bool:
         """Return whether `parent` and the head have a common ancestor within `HEIGHTS_KEPT` blocks of each (BAL-57)."""
@@ -145,4 +153,3 @@ class Admission:
         """Release the budgets of the heights under `below`, where no candidate is admitted any more."""
         self._side_heights = [height for height in self._side_heights if height >= below]
         self._paid = {height: paid for height, paid in self._paid.items() if height >= below}
-        self.disputed = Counter({key: count for key, count in self.disputed.items() if key[0] >= below})

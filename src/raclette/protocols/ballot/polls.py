@@ -127,7 +127,7 @@ class Polls:
             return False
         voters = self._voters_of(header)
         budget = Budget.FREE if from_store else self._choose_budget(header, parent, voters)
-        has_disputed_many = self._admission.disputed[header.number, peer] >= DISPUTED_MAX
+        has_disputed_many = self._admission.disputed[peer] >= DISPUTED_MAX
         if budget is None or (has_disputed_many and not self._is_elected(header, parent)):
             core.refuse(peer, "too-many-candidates", blame=False)
             return False
@@ -138,7 +138,7 @@ class Polls:
             core.chain.check(block)  # executes the block, and keeps it if it is valid
         except (NotYet, UnknownParent) as fault:  # NotYet: the block is early, or `Unjudged`.
             if isinstance(fault, Unjudged):
-                self._admission.disputed[header.number, peer] += 1
+                self._admission.disputed[peer] += 1
                 if self._is_elected(header, parent):
                     core.emit(FetchResults(block))
             core.refuse(peer, fault.reason, blame=False)
