@@ -133,6 +133,15 @@ def test_node_restores_its_own_blocks_without_running_the_ledger():
     assert_no_fork_or_blame(cluster)
 
 
+def test_check_of_the_database_reads_the_results_of_settled_blocks():
+    cluster = Clubs("pbft", replicas=1).start_on("older", 0)
+    cluster.settle([0], *NAME)
+    chain = cluster.node(0).chain
+    chain.flush()
+    cluster.stores[0].write(Batch((Table.RECEIPTS, chain.head.hash + RESULTS_SUFFIX, b"junk")))
+    assert RESULTS_SUFFIX.hex() in next(iter(chain.verify()))
+
+
 def test_node_whose_ledger_has_lost_an_action_is_not_called_damaged():
     class Edited(Club):
         def do_name(self, book, who, text, more):

@@ -18,10 +18,20 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field
 
-from raclette.chain.archive import FINALIZED_KEY, HASH_BYTES, RESULTS_SUFFIX, Archive, damaged, number_key, read_kept
+from raclette.chain.archive import (
+    FINALIZED_KEY,
+    HASH_BYTES,
+    RESULTS_SUFFIX,
+    Archive,
+    damaged,
+    number_key,
+    read_kept,
+    results_key,
+)
 from raclette.chain.base import Base
 from raclette.chain.header import Header
 from raclette.chain.receipt import Receipt
+from raclette.chain.results import Results
 from raclette.chain.roots import ordered_root
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.hashing import keccak256
@@ -178,7 +188,8 @@ class BlockCheck:
                 if archive.place(keccak256(raw)) != (header.hash, index):
                     yield problem(Table.INDEX, keccak256(raw), f"should name block {header.number}, position {index}")
             receipts = archive.receipts(header.hash)
-            row_counts[Table.RECEIPTS] += receipts is not None
+            results = archive.read_decoded(Table.RECEIPTS, results_key(header.hash), Results.decode)
+            row_counts[Table.RECEIPTS] += (receipts is not None) + (results is not None)
             # `ordered_root` is a list's trie root; `repeat` only caches the leaves that recur across blocks.
             if receipts is None:
                 yield problem(Table.RECEIPTS, header.hash, "missing")
