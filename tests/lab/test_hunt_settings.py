@@ -14,7 +14,7 @@ from raclette.sim.settings import setting_names
 FIXED = {
     "the simulator derives it from the run": (
         *("genesis", "signer", "beneficiary", "active", "seal_check", "ledger", "first_block", "first_state"),
-        *("decode", "verifier", "byzantine", "seeks_unknown_votes"),
+        *("decode", "verifier", "byzantine", "seeks_unknown_votes", "results_may_differ"),
     ),
     "the use `trust` sets it during a run, since it needs a block's hash": ("trusted",),
     "it has no effect, and exists for stored replay files": ("SimConfig.patient",),
