@@ -26,7 +26,6 @@ from raclette.chain.archive import (
     damaged,
     number_key,
     read_kept,
-    results_key,
 )
 from raclette.chain.base import Base
 from raclette.chain.header import Header
@@ -188,8 +187,7 @@ class BlockCheck:
                 if archive.place(keccak256(raw)) != (header.hash, index):
                     yield problem(Table.INDEX, keccak256(raw), f"should name block {header.number}, position {index}")
             receipts = archive.receipts(header.hash)
-            results = archive.read_decoded(Table.RECEIPTS, results_key(header.hash), Results.decode)
-            row_counts[Table.RECEIPTS] += (receipts is not None) + (results is not None)
+            row_counts[Table.RECEIPTS] += receipts is not None
             # `ordered_root` is a list's trie root; `repeat` only caches the leaves that recur across blocks.
             if receipts is None:
                 yield problem(Table.RECEIPTS, header.hash, "missing")
@@ -234,6 +232,11 @@ class BlockCheck:
                 owner = key.removesuffix(RESULTS_SUFFIX)
                 if owner not in tree and not self._is_kept_canonical(table, owner):
                     yield problem(table, key, "belongs to no block of the chain or its side branches")
+                elif owner != key:  # `expected` omits the blocks' results, so a table with any is always scanned
+                    try:
+                        self._archive.read_decoded(table, key, Results.decode)
+                    except StoreDamaged as damage:
+                        yield damage.what
 
     def _verify_transaction_index(self, count: int) -> Iterator[str]:
         """Check that the index has no transactions besides the `count` of the head's branch.
