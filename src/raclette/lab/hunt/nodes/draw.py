@@ -47,7 +47,7 @@ from raclette.sim.settings import ALL_NODES, Setting
 from raclette.sim.topology import make_topology
 
 # Ids of independent random sequences, so that a change to one draw does not shift the others.
-_STREAM, _STREAM_LEDGER, _STREAM_IDLE, _STREAM_HASTY, _STREAM_THIN, _STREAM_ODD = 103, 105, 109, 131, 254, 281
+_STREAM, _STREAM_LEDGER, _STREAM_IDLE, _STREAM_HASTY, _STREAM_THIN, _STREAM_ODD = 103, 105, 109, 131, 254, 284
 PERIOD_MIN_NS, PERIOD_MAX_NS = 2 * SECOND, 6 * SECOND  # length of the fault period
 # In a protocol that rotates, the fault period spans two or three committees, and each fault is shorter than the time
 # after which a mined block counts as stable.
