@@ -13,12 +13,12 @@ _ODD_TRANSACTIONS = 64
 def odd_ledger(genesis: Genesis) -> Ledger:
     """Return the chain's ledger, changed to write one more value for some transactions."""
     ledger = ledger_of(genesis)
-    usual = ledger.execute
+    original_execute = ledger.execute
 
     def execute(
         context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        result = usual(context, transactions, state, strict=strict)
+        result = original_execute(context, transactions, state, strict=strict)
         if any(transaction.hash[0] < _ODD_TRANSACTIONS for transaction in result.included):
             state.set(b"\xffodd", context.number.to_bytes(8))
         return result
