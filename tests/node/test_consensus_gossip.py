@@ -69,3 +69,18 @@ def test_repeated_header_of_an_accepted_block_is_not_gossiped_again(announced):
         cluster.run(20)
         send(cluster, LIAR, content, None)
     assert sum(index == OBSERVER and sent.kind == "committed" for index, sent in cluster.sent) == 1
+
+
+@pytest.mark.parametrize("is_passed_on", [False, True])
+def test_statement_that_the_engine_has_not_passed_on_is_new_again_after_a_repetition(is_passed_on):
+    cluster = Cluster().start()
+    cluster.submit(0, sample_transfers(1, 1, cluster.genesis.chain_id, accounts=20)[0])
+    sender, sent = next((index, sent) for index, sent in cluster.run(20).sent if sent.kind == "commit")
+    node, peer = cluster.node(3), cluster.signers[sender].public_key
+    gossip, vote = node.consensus_gossip, node.gate.open(sent.frame, Ed25519Verifier()).content.message
+    assert gossip.admits_statement(peer, vote)
+    assert not gossip.admits_statement(peer, vote)
+    if is_passed_on:
+        gossip.publish(vote)
+    cluster.run(5_000)
+    assert gossip.admits_statement(peer, vote) is not is_passed_on

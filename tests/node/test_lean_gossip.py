@@ -29,10 +29,16 @@ def frames_for(cluster: Cluster, raws: list[bytes], ms: int = 20) -> Counter[str
     return Counter(sent.kind for _, sent in cluster.sent for _ in sent.peers)
 
 
-def test_validators_get_no_announcements_of_blocks_that_they_decide() -> None:
-    cluster, raws = settled()
-    assert frames_for(cluster, raws)["committed"] == 0
-    assert [node.chain.finalized.number for node in cluster.nodes] == [SETTLED + 10] * 4
+@pytest.mark.parametrize("protocol", ["pbft", "simplex", "hotstuff", "mysticeti"])
+def test_validators_get_no_copy_of_what_they_decide_and_otherwise_one(protocol: str) -> None:
+    cluster = Cluster(protocol=protocol)
+    frames = frames_for(cluster, transfers(cluster.start(), 10), 100)
+    (height,) = {node.chain.finalized.number for node in cluster.nodes}
+    assert height >= 10
+    assert frames["committed"] + frames["finalized"] + frames["settled"] == (
+        3 * height if protocol == "hotstuff" else 0
+    )
+    assert frames["transactions"] == 3 * 10
 
 
 def test_observer_of_one_backup_soon_gets_each_block_at_once() -> None:
@@ -81,7 +87,7 @@ def test_validator_that_misses_the_seals_takes_the_certificate_from_the_announce
     cluster = Cluster(protocol="mysticeti")
     # Not node 3, which announces this block.
     cluster.keep = lambda sender, receiver, sent: receiver != 2 or sent.kind != "seal"
-    frames_for(cluster, transfers(cluster.start(), 1), 100)
+    frames_for(cluster, transfers(cluster.start(), 1), 450)
     chain = cluster.node(2).chain
     assert chain.head.number == 1
     assert chain.certificate(chain.head.hash)

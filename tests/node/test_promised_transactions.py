@@ -54,7 +54,8 @@ def test_relay_offers_again_what_a_full_mempool_had_no_room_for(evicted: bool) -
     cluster.run(30_000)
     assert lost not in receiver.mempool
     assert "graft" not in {sent.kind for _, sent in cluster.sent}, "a full pool asks for nothing"
-    assert "transactions" not in {sent.kind for _, sent in cluster.sent}, "only hashes are repeated"
+    pushed = {sent.frame for _, sent in cluster.sent if sent.kind == "transactions"}
+    assert pushed <= {encode_transactions([raw]) for raw in raws[:2]}, "only the best one is repeated whole"
     receiver.mempool.limits = MempoolLimits()
     cluster.run(31_000)
     assert lost in receiver.mempool

@@ -1,12 +1,13 @@
-"""Tests of the relay among many validators (REP-10 to REP-12)."""
+"""Tests of the thin relay and its repair (REP-10 to REP-12, REP-21 and REP-22)."""
 
 import pytest
 from term_cluster import TermCluster
 
+from raclette.gossip.events import Topic, Verb
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node.consensus.bridge_routes import OVERDUE_AFTER
 from raclette.node.health.health_facts import evidence_of
-from raclette.node.wire import encode_transactions
+from raclette.node.wire import encode_announcement, encode_transactions, parse
 from raclette.primitives.units import MILLISECOND
 
 pytestmark = pytest.mark.slow
@@ -20,6 +21,8 @@ def started(nodes: int = SIZE, flood_max: int = 0, protocol: str = "pbft") -> Te
 
 def receivers(cluster: TermCluster, sender: int, kind: str) -> set[int]:
     sent = (sent for index, sent in cluster.sent if index == sender and sent.kind == kind)
+    if kind == "status":  # the engine has a message of this name too
+        sent = (one for one in sent if parse(one.frame).HasField("status"))
     return {cluster.ids.index(peer) for one in sent for peer in one.peers}
 
 
@@ -43,50 +46,114 @@ def hand_over(cluster: TermCluster, sender: int, receiver: int) -> bytes:
     return cluster.node(0).decode(raw).hash
 
 
-@pytest.mark.parametrize("kind", ["transactions", "committed", "status"])
-def test_validator_passes_news_to_followers_leaders_and_observers_only(kind: str) -> None:
-    cluster = started(SIZE + 1)
-    publisher, *others = backups(cluster)
+@pytest.mark.parametrize("flood_max", [0, 15])
+@pytest.mark.parametrize("publisher", [3, SIZE])
+def test_payment_crosses_one_link_to_each_node(publisher: int, flood_max: int) -> None:
+    cluster = started(SIZE + 1, flood_max).run(300)  # until the non-validator has reported its links
     cluster.sent.clear()
     cluster.pay(publisher)
-    cluster.run(400)
+    cluster.run(2_000)
     assert cluster.is_settled()
-    assert receivers(cluster, publisher, "transactions") == set(range(SIZE + 1)) - {publisher}
-    origin = {"transactions": {publisher}, "committed": {leaders(cluster)[0]}, "status": set()}[kind]
-    for index in others:
-        assert receivers(cluster, index, kind) == {*followers(cluster, index), *leaders(cluster), SIZE} - origin
+    senders = [index for index, sent in cluster.sent if sent.kind == "transactions" for _ in sent.peers]
+    assert senders == [publisher] * SIZE
 
 
-@pytest.mark.parametrize(("flood_max", "protocol", "is_thin"), [(9, "pbft", 1), (10, "pbft", 0), (0, "simplex", 0)])
-def test_relay_is_thin_only_above_the_threshold_and_if_the_engine_allows(flood_max, protocol, is_thin) -> None:
-    cluster = started(flood_max=flood_max, protocol=protocol)
-    hand_over(cluster, 4, 5)
-    assert (len(receivers(cluster, 5, "transactions")) < SIZE - 2) == is_thin
+def test_validator_passes_a_decision_to_observers_and_its_status_along_the_ring() -> None:
+    cluster = started(SIZE + 1).run(300)
+    cluster.sent.clear()
+    cluster.pay(leaders(cluster)[0])
+    cluster.run(400)
+    for index in backups(cluster):
+        assert receivers(cluster, index, "committed") == {SIZE}
+        assert receivers(cluster, index, "status") == {*followers(cluster, index), SIZE}
 
 
-def test_news_of_a_non_validator_goes_to_all() -> None:
+@pytest.mark.parametrize(("flood_max", "is_thin"), [(9, True), (10, False)])
+def test_ring_is_used_only_above_the_threshold(flood_max: int, is_thin: bool) -> None:
+    cluster = started(flood_max=flood_max)
+    cluster.sent.clear()
+    cluster.pay(0)
+    cluster.run(400)
+    assert len(receivers(cluster, 5, "status")) == (2 if is_thin else SIZE - 1)
+
+
+@pytest.mark.parametrize("is_busy", [True, False])
+def test_repeated_status_takes_three_turns_only_while_the_chain_moves(is_busy: bool) -> None:
+    cluster, turns = started(), []
+    for _ in range(3):
+        if is_busy:
+            cluster.pay(0)
+        cluster.run(1_000).sent.clear()
+        turns.append(receivers(cluster.run(4_000), 5, "status"))
+    assert set().union(*turns) == set(range(SIZE)) - {5}
+    assert all(len(turn) <= 5 if is_busy else len(turn) == SIZE - 1 for turn in turns)
+
+
+def test_payment_from_a_peer_without_a_link_report_goes_to_all() -> None:
     cluster = started(SIZE + 1)
     hand_over(cluster, SIZE, 5)
     assert receivers(cluster, 5, "transactions") == set(range(SIZE)) - {5}
 
 
-@pytest.mark.parametrize("is_absent", [False, True])
-def test_missing_link_ends_the_thin_relay_but_an_absent_validator_does_not(is_absent: bool) -> None:
+def test_reported_gap_is_bridged_at_once() -> None:
     cluster = started()
-    cluster.crash(9) if is_absent else cluster.unlink(8, 9)
+    cluster.unlink(8, 9)
     cluster.run(2 * OVERDUE_AFTER // MILLISECOND)
-    hand_over(cluster, 4, 5)
-    assert (len(receivers(cluster, 5, "transactions")) < SIZE - 3) == is_absent
+    hand_over(cluster, 8, 5)
+    assert receivers(cluster, 5, "transactions") == {9}
 
 
-def test_liars_who_follow_a_backup_cannot_make_it_give_up_the_primary() -> None:
+def leaders_given_up(cluster: TermCluster) -> set[str]:
+    return {sent.kind for _, sent in cluster.sent} & {"view-change", "dummy", "timeout"}
+
+
+@pytest.mark.parametrize("withholds", [False, True])
+@pytest.mark.parametrize("protocol", ["pbft", "simplex", "hotstuff"])
+def test_liar_deposes_no_leader_by_a_payment_that_only_others_get(protocol: str, withholds: bool) -> None:
+    cluster = started(protocol=protocol)
+    liar, *victims = backups(cluster)
+    cluster.keep = lambda sender, receiver, sent: sender != liar or sent.kind not in ("transactions", "ihave", "gone")
+    for victim in victims:
+        item = hand_over(cluster, liar, victim)
+    for leader in leaders(cluster) if withholds else ():
+        cluster.inject(leader, liar, encode_announcement(Verb.IHAVE, Topic.TRANSACTIONS, [item]))
+    cluster.run(600)
+    assert cluster.node(victims[0]).view.locate(item) is not None
+    assert not leaders_given_up(cluster.run(5_000))
+
+
+def test_repair_is_in_time_for_a_short_timeout() -> None:
     cluster = started()
-    victim = next(index for index in backups(cluster) if followers(cluster, index).isdisjoint(leaders(cluster)))
-    liars = followers(cluster, victim)
-    cluster.keep = lambda sender, receiver, sent: sender not in liars
-    item = hand_over(cluster, min(liars), victim)
-    cluster.run(100)
+    cluster.change(range(SIZE), parameters={"view_timeout_ms": 200})
+    cluster.run(1_000).sent.clear()
+    liar, victim, *_ = backups(cluster)
+    cluster.keep = lambda sender, receiver, sent: sender != liar or sent.kind not in ("transactions", "ihave")
+    item = hand_over(cluster, liar, victim)
+    assert not leaders_given_up(cluster.run(1_000))
     assert cluster.node(victim).view.locate(item) is not None
+
+
+def test_leader_behind_an_unreported_gap_gets_the_backlog_and_then_each_payment_at_once() -> None:
+    cluster = started()
+    leader, origin = leaders(cluster)[0], backups(cluster)[0]
+    cluster.keep = lambda sender, receiver, sent: (sender, receiver) != (origin, leader)
+    *backlog, last = sample_transfers(301, 1, cluster.genesis.chain_id, accounts=20)
+    for raw in backlog:
+        cluster.submit(origin, raw)
+    assert not len(cluster.run(1_500).node(origin).mempool)
+    cluster.submit(origin, last)
+    assert not len(cluster.run(20).node(origin).mempool)
+
+
+def test_halt_costs_the_same_few_announcements_for_any_backlog() -> None:
+    def announced_bytes(count: int) -> int:
+        cluster = started()
+        cluster.keep = lambda sender, receiver, sent: sent.kind in ("transactions", "ihave", "graft")
+        for raw in sample_transfers(count, 1, cluster.genesis.chain_id, accounts=20):
+            cluster.submit(3, raw)
+        return sum(len(sent.frame) * len(sent.peers) for _, sent in cluster.run(9_000).sent if sent.kind == "ihave")
+
+    assert announced_bytes(400) == announced_bytes(20) > 0
 
 
 def test_transaction_that_followers_withhold_reaches_all_by_repetition() -> None:

@@ -267,9 +267,9 @@ class OptionalMembers(NamedTuple):
     # records lack. Records were then lost, and the node might vote twice (TERM-58). The node calls it before `handle`,
     # for verified messages with a block. A block that sync has downloaded comes as `protocols.certified.Synced`.
     shows_unknown_vote: Callable[[Message, bytes], bool] | None = None
-    # Returns the node ids of the next leaders. Among many validators, a node relays transactions only to some peers,
-    # but always to these leaders. Otherwise the node would time out on a leader that has merely not heard of the
-    # pending transaction (REP-11). None: the node relays everything to all peers.
+    # Returns the node ids of the next leaders. The node tells them of overdue transactions, or it would time out on a
+    # leader that has merely not heard of one (REP-21). (): no leader can be given up for that. None: the node tells all
+    # validators, and uses no ring (REP-11).
     awaited_leaders: Callable[[], tuple[bytes, ...]] | None = None
 
 

@@ -9,6 +9,7 @@ forged. The machine sees only ids: the node validates, stores and serves the pay
 in nanoseconds.
 """
 
+from collections.abc import Collection
 from enum import IntEnum
 from typing import NamedTuple
 
@@ -82,12 +83,18 @@ class Publish(NamedTuple):
     """A request to forward valid items.
 
     `origin` is the peer that sent them, or None for this node's own, which may be published more than once.
+    `audience` names the neighbours that need this node's copy, if not all do. The others get nothing, or of its own
+    items an announcement, until they request an item of this origin. `is_busy` says that most links have a queue,
+    and `is_saturated` that the uplink is overloaded; the audience then gets the only copies.
     """
 
     now: int
     topic: Topic
     ids: tuple[bytes, ...]
     origin: bytes | None = None
+    audience: Collection[bytes] | None = None
+    is_busy: bool = False
+    is_saturated: bool = False
 
 
 class Learned(NamedTuple):

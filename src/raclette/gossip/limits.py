@@ -26,6 +26,9 @@ class TopicLimits:
     # The least time between two batches of pushed items. More saves messages but adds latency, though only under load:
     # the first item after a pause leaves at once. 0 sends each item at once.
     batch_delay: int = 0
+    # The same while the links are congested. An item would wait in their queues anyway, and a frame of its own costs
+    # about as many bytes as a payment.
+    busy_batch_delay: int = 0
     # The most items in one message. A larger batch is split.
     batch_items: int = 1_000
     # How long announcements are collected before they are sent. Meanwhile another peer's push normally arrives.
@@ -59,7 +62,9 @@ class GossipLimits:
 
     topics: Mapping[Topic, TopicLimits] = field(
         default_factory=lambda: {
-            Topic.TRANSACTIONS: TopicLimits(batch_delay=5 * MILLISECOND, waste_max=32, prunes_own=False),
+            Topic.TRANSACTIONS: TopicLimits(
+                batch_delay=5 * MILLISECOND, busy_batch_delay=50 * MILLISECOND, waste_max=32, prunes_own=False
+            ),
             Topic.BLOCKS: TopicLimits(batch_items=1, seen_max=20_000, waste_max=16),
         }
     )

@@ -10,6 +10,7 @@ it, and *lost* afterwards. `revive` clears both states when it is back in the po
 """
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from itertools import islice
 
 from raclette.chain.ledger import Transaction
@@ -40,7 +41,9 @@ class EntryHandler(TransactionHandler):
 
     def __init__(self, node: Node, pool: EntryPool, fates: Fates) -> None:
         parts = node.store, node.decode, node.out, node.links, node.penalties, node.gossip, node.bodies
-        super().__init__(node.chain, pool, *parts, node.sync.is_behind, lambda: node.engine.validators())
+        # An entry may depend on any earlier one, so each node relays all, in order, and refuses none for load.
+        flood = partial(node.gossip.publish, Topic.TRANSACTIONS)
+        super().__init__(node.chain, pool, *parts, node.sync.is_behind, lambda: node.engine.validators(), flood, None)
         self._node, self._pool, self._fates = node, pool, fates
         self._is_resend_due = False  # the chain has gained or lost entries since the last `end_turn`
         # Hashes of the entries that were refused while a block was built, since the last sweep.

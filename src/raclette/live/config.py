@@ -222,9 +222,8 @@ class NodeSection(Section):
     flood_max: int = Field(
         default=FLOOD_MAX,
         ge=0,
-        description="Under the protocols `pbft` and `senate`: the most linked validators, counting this node, among "
-        "which the node relays everything to all. With more validators, the node "
-        "[relays to a few](../../spec/repetition.md#relay-among-many-validators).",
+        description="The most linked validators, counting this node, among which it sends its status and the votes of "
+        "`ballot` to all. Among more, it [sends them to a few](../../spec/repetition.md#thin-relay).",
     )
     index: bool = Field(
         default=True,

@@ -79,6 +79,7 @@ from raclette.node.host import (
     Parcel,
     RatesPeers,
     Transmit,
+    Unsent,
 )
 from raclette.node.reads import NodeReads
 from raclette.node.view import NodeView
@@ -225,6 +226,8 @@ class LiveHost:
         # A function that returns the peers whose link is busy with a slow transfer. If the transport cannot tell, the
         # type `frozenset` stands in, since calling it gives an empty set.
         self._busy_links = transport.moving if isinstance(transport, ReportsProgress) else frozenset[bytes]
+        self._unsent = transport.unsent if isinstance(transport, ReportsProgress) else dict[bytes, int]
+        self._reported_unsent: dict[bytes, int] = {}
         self.store = store
         self.settings = settings or HostSettings()
         self.failure: BaseException | None = None  # the first fatal error
@@ -600,8 +603,15 @@ class LiveHost:
 
     def _on_timer(self, name: str) -> None:
         del self._timers[name]
+        if (busy := self._busy_links()) or self._reported_unsent:
+            self._report_unsent()
         # Name the peers whose frames are still queued here or in transit, since the awaited answer may be among them.
-        self._handle_event(Fired(self.now(), name, self.scheduler.peers_with_backlog(), self._busy_links()))
+        self._handle_event(Fired(self.now(), name, self.scheduler.peers_with_backlog(), busy))
+
+    def _report_unsent(self) -> None:
+        if (unsent := self._unsent()) != self._reported_unsent:
+            self._reported_unsent = unsent
+            self._handle_event(Unsent(self.now(), unsent))
 
     def _on_sealed(self, header: Header) -> None:
         self._handle_event(NonceFound(self.now(), header))
@@ -676,6 +686,7 @@ class LiveHost:
         if self._disk_hangs:
             why = "the disk of this node hangs; repeat the request when it has recovered, or send it to another node"
             return [Refused("node-stopping", why) for _ in transactions]
+        self._report_unsent()
         submit = self.node.submit_many if isinstance(self.node, AcceptsBatches) else self._submit_singly
         try:
             effects, refusals = submit(self.now(), transactions)

@@ -26,8 +26,8 @@ GATHER = 200 * MILLISECOND
 # How long a starting miner waits for a peer to report its head: time for a few attempts to connect. It then mines
 # anyway, since it may be the first node of its network.
 LISTEN_FIRST = 10 * SECOND
-# With at most this many connected validators, itself included, a node floods: it relays everything to all (REP-10).
-# Among so few, relaying to a subset saves little, and the extra copies make up for a broken link at once.
+# With at most this many connected validators, itself included, a node uses no ring (REP-11). Among so few, a ring saves
+# little, and the extra copies make up for a broken link at once.
 FLOOD_MAX = 15
 
 
@@ -60,13 +60,13 @@ class NodeConfig:
     - `restarts_engine`: if a peer's message makes the engine raise, the node rebuilds the engine instead of ending.
     - `seeks_unknown_votes`: the node stops signing if it sees a vote by its own key that its store lacks (TERM-58). The
       store is then outdated or the key is in use elsewhere, so a new vote could contradict an earlier one.
-    - `flood_max`: among up to this many connected validators, itself included, a validator relays the others'
-      transactions and certificates to all peers. Among more, it normally relays them only to a few.
+    - `flood_max`: among up to this many connected validators, itself included, a validator sends its status and
+      the others' gossiped votes to all peers. Among more, it normally sends them only to a few.
 
     Substitutes, mainly for simulations. With None, the node makes its own:
 
     - `seal_check` replaces the verification of proof of work, and `ledger` the ledger that `genesis` names.
-    - `results_may_differ` treats even a built-in ledger as users' code (spec/user-code.md).
+    - `results_may_differ` treats even a built-in ledger as users' code.
     - `decode` replaces `ledger.decode`, so that the nodes of one process can share a decoder.
     - `first_block` is a ready-made block 0, so `genesis` need not list the initial accounts. An empty store then also
       needs `first_state`, the state of that block. Without `first_block`, `first_state` is ignored.

@@ -14,7 +14,7 @@ The `runtime_checkable` protocols are optional abilities of a gate or node, whic
 `now` is the host's time in nanoseconds, `peer` a node's public key, and a *link* the connection to a peer.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from enum import IntEnum
 from typing import Any, NamedTuple, Protocol, runtime_checkable
 
@@ -154,6 +154,16 @@ class Fired(NamedTuple):
     moving: frozenset[bytes] = frozenset()
 
 
+class Unsent(NamedTuple):
+    """The bytes that wait in this machine for each link that has any, whether in its lanes or in its socket.
+
+    The host reports a change before a client's submission, and before a timer while a link is busy.
+    """
+
+    now: int
+    bytes_by_peer: Mapping[bytes, int]
+
+
 class NonceFound(NamedTuple):
     """The result of a `Seal` effect, which starts a proof-of-work search: the header with its nonce."""
 
@@ -176,7 +186,7 @@ class ClockSet(NamedTuple):
         return ahead != told and (not ahead or abs(ahead - told) >= SECOND)
 
 
-NodeEvent = NodeStarted | Connected | Disconnected | Delivered | Misbehaved | Fired | NonceFound | ClockSet
+NodeEvent = NodeStarted | Connected | Disconnected | Delivered | Misbehaved | Fired | Unsent | NonceFound | ClockSet
 
 
 class Transmit(NamedTuple):
@@ -329,4 +339,5 @@ __all__ = [
     "SplitsFrames",
     "StopSealing",
     "Transmit",
+    "Unsent",
 ]

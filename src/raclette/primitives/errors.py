@@ -67,6 +67,10 @@ class Refused(RacletteError):
         self.detail = detail
 
 
+# The message of a refusal for overload. It begins like geth's for a full pool, which clients know as temporary.
+OVERLOADED = "txpool is full: this node's links cannot carry more transactions now; send it again in a moment"
+
+
 class Misuse(RacletteError, ValueError):
     """The caller passed something that can never work."""
 

@@ -34,6 +34,7 @@ from typing import TYPE_CHECKING, Any
 from raclette.engine.contract import Engine, EngineSetup, SealCheck
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
+from raclette.primitives.units import MILLISECOND
 from raclette.protocols.declaration import Declaration
 from raclette.protocols.parameters import ProtocolParameters, parse_parameters
 from raclette.store import extensions
@@ -97,6 +98,11 @@ class Protocol:
         """The parameter that times a leader out, and the multiple of it that this takes; "" if there is none."""
         guesses = (name for name in self.parameters.model_fields if name.endswith(("timeout_ms", "patience_ms")))
         return self.declared.leader_timeout or (next(guesses, ""), 1)
+
+    def leader_timeout_ns(self, parameters: Mapping[str, Any]) -> int:
+        """Return the time after which nodes replace a silent leader, before any back-off; 0 if there is none."""
+        name, factor = self.leader_timeout
+        return int(factor * dict(parse_parameters(self.parameters, parameters))[name] * MILLISECOND) if name else 0
 
     @property
     def has_fixed_committee(self) -> bool:

@@ -43,6 +43,7 @@ from raclette.node.host import (
     Noted,
     Parcel,
     Transmit,
+    Unsent,
 )
 from raclette.primitives.errors import PeerFault, Refused, StoreRefused
 from raclette.primitives.randomness import draw64
@@ -95,6 +96,7 @@ class Host:
         "_seal_ticket",
         "_synced_through",
         "_timers",
+        "_unsent",
         "_wake_ticket",
         "_world",
         "alive",
@@ -168,6 +170,7 @@ class Host:
         """Reset the state that a crash loses."""
         # The node is busy or paused until this time.
         self.ready_at = 0
+        self._unsent: dict[int, int] = {}  # as last reported to the node
         # Hashes of the transactions that this process has accepted from clients.
         self.promised: set[bytes] = set()
         # The ends of `stand_still` and of `pause`. Both hold back events; only the former also delays a running fsync.
@@ -258,6 +261,7 @@ class Host:
         if world.cpu_per_event:
             self.ready_at = world.kernel.now + world.cpu_per_event
         if event_class is None:  # a client's submission
+            self._report_unsent(now)
             return self._submit(now, fields[0])
         if world.listeners and event_class is Delivered:
             peer, parcel = fields
@@ -271,6 +275,8 @@ class Host:
             busy_indexes = world.network.busy_peers(self.index)
             busy = frozenset(world.hosts[peer].node_id for peer in busy_indexes) if busy_indexes else NO_PEERS
             fields = (*fields, self._queued_peers(), busy)
+            if busy or self._unsent:
+                self._report_unsent(now)
         try:
             effects = self.node.handle(event_class(now, *fields))
         except StoreRefused as refusal:
@@ -279,6 +285,13 @@ class Host:
         if effects:
             self.carry_out(effects)
         return effects
+
+    def _report_unsent(self, now: int) -> None:
+        unsent = self._world.network.unsent(self.index)
+        if unsent != self._unsent:
+            self._unsent = unsent
+            by_peer = {self._world.hosts[peer].node_id: size for peer, size in unsent.items()}
+            self.carry_out(self.node.handle(Unsent(now, by_peer)))
 
     def _queued_peers(self) -> frozenset[bytes]:
         """Return the peers with queued frames."""

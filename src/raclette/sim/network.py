@@ -284,6 +284,11 @@ class Network:
                 self._maybe_busy_peers[node].remove(peer)
         return peers
 
+    def unsent(self, node: int) -> dict[int, int]:
+        """Return the bytes that wait for the node's uplink, by receiver."""
+        heads = ((next(filter(None, lanes.frames))[0], lanes) for _, _, _, lanes in self._uplinks[node].waiting)
+        return {frame.receiver: sum(lanes.bytes) for frame, lanes in heads}
+
     def _is_starved(self, link: Link, receiver: int) -> bool:
         """Return whether other senders leave this link so little of the port that the receiver takes it for silent."""
         others = (self.link(peer, receiver) for peer in self._maybe_busy_peers[receiver])

@@ -23,6 +23,8 @@ from raclette.sim.world import World
 
 # Transactions in a burst of hasty clients, and the time between two of them.
 BURST_SIZE, BURST_SPACING_NS = 4, MILLISECOND
+# The pause after a node had no room for an order. It doubles with each such refusal, up to the patience.
+FIRST_PAUSE_NS = 100 * MILLISECOND
 
 
 class _Order:
@@ -108,7 +110,9 @@ class Clients:
         while True:  # over this order, and the parked ones that it releases
             order.is_parked = False
             self._send((number, node))
-            retry_at = self._world.kernel.now + self._workload.patience
+            patience = self._workload.patience
+            pause = min(patience, FIRST_PAUSE_NS << min(order.turned_away - 1, 16)) if order.holds_up else patience
+            retry_at = self._world.kernel.now + pause
             self._world.plan(retry_at, Kind.CLIENT, order.node, number, self._submit, number)
             if order.holds_up or order.successor < 0 or not self._orders[order.successor].is_parked:
                 return

@@ -8,6 +8,8 @@ from contextlib import suppress
 LOCAL_CONNECT_SECONDS = 0.1 if sys.platform == "win32" else 1.0
 # Some builds of Python, such as conda-forge's, lack this option's name. The numbers are those of `netinet/tcp.h`.
 _TCP_NOTSENT_LOWAT = 0x201 if sys.platform == "darwin" else 25
+# The offset of `tcpi_notsent_bytes` in `struct tcp_info` of `linux/tcp.h`, since Linux 4.6.
+_NOTSENT_OFFSET = 144
 
 
 def prepare_listener(listener: socket.socket) -> None:
@@ -24,3 +26,12 @@ def limit_unsent(connection: socket.socket, size: int) -> None:
     if sys.platform != "win32":
         with suppress(OSError):  # an old kernel, or a connection that has just ended
             connection.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, size)
+
+
+def unsent_in_kernel(connection: socket.socket) -> int:
+    """Return the bytes of a connection that the kernel has accepted and not begun to send; 0 except on Linux."""
+    if sys.platform == "linux":
+        with suppress(OSError):  # a connection that has just ended
+            info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _NOTSENT_OFFSET + 4)
+            return int.from_bytes(info[_NOTSENT_OFFSET:], sys.byteorder)
+    return 0

@@ -39,15 +39,11 @@ from raclette.sim.engines import EnginesRun, run_engines
 from raclette.sim.engines.run import WORK_START
 from raclette.sim.measured_code import measured_code
 from raclette.sim.models import Lan, NetworkSpec
-from raclette.sim.network import FRAME_OVERHEAD_BYTES
 from raclette.sim.record import NEVER
 from raclette.sim.simulate import Simulation
 
 # Size of a gossiped transaction; blocks carry its short id.
 ITEM_BYTES = 250
-# Near its limit a link is busy, so gossip offers each transaction by its id and size, and the receiver requests it. An
-# offer shares its frame with a few others, whereas a request has one of its own.
-OFFER_BYTES, REQUEST_BYTES = 55, 34 + FRAME_OVERHEAD_BYTES
 BLOCK_ITEMS = GAS_LIMIT_DEFAULT // GAS_PER_TRANSACTION  # transactions in a full block
 # An assumption: the transactions per second that one core validates and executes. It is a round number near what
 # `raclette lab bench live` finds on a server.
@@ -120,10 +116,8 @@ class Place:
 
     def spare_bits_per_s(self, speed: float) -> float:
         """Return the bits per second left of an uplink after gossiping `speed` transactions per second."""
-        # Each other replica requests and gets a transaction once, and offers it to all but its sender. All uplinks
-        # share that traffic equally.
-        others = self.nodes - 1
-        gossip_bytes = others * (REQUEST_BYTES + ITEM_BYTES + others * OFFER_BYTES)
+        # Each other replica gets a transaction once, and all uplinks share that traffic equally.
+        gossip_bytes = (self.nodes - 1) * ITEM_BYTES
         return self.mbit_s * 1e6 - speed * 8 * gossip_bytes / self.nodes
 
     @property

@@ -63,7 +63,7 @@ MUTANTS: tuple[Mutant, ...] = (
          Swap(TransactionHandler, "_clear_doubts", _drop_promises_too), checker="ledger-pool"),
     _bug("R95", "pbft", "TERM-29", "a message of an earlier term is not answered with the handover",
          _NO_REPEATED_HANDOVER, checker="borders-of-terms"),
-    _bug("R96", "pbft", "REP-11", "a thin relay omits the primary, so liars can make a backup give it up",
+    _bug("R96", "pbft", "REP-21", "a thin relay omits the primary, so liars can make a backup give it up",
          Swap(thin_relay, "awaited_leaders", lambda engine: ()), checker="thin-relay"),
 )
 # fmt: on

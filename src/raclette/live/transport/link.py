@@ -62,7 +62,7 @@ from raclette.node.host import Lane
 from raclette.primitives.errors import DecodeError, PeerFault
 from raclette.primitives.slow_links import Progress
 from raclette.primitives.units import KIBIBYTE, SECOND
-from raclette.system.network import limit_unsent
+from raclette.system.network import limit_unsent, unsent_in_kernel
 
 # The most pongs queued for a peer that pings and does not read. It is high because 20 minutes of honest pings may
 # arrive at once after this node was stalled.
@@ -363,6 +363,13 @@ class Link(asyncio.Protocol):
         """Return whether a slow transfer is under way in either direction; the node then extends request timeouts."""
         now = self._loop.time()
         return now * SECOND < self._progress.deadline or self._blocked_for(now) * SECOND > BUSY_AFTER
+
+    def unsent_bytes(self) -> int:
+        """Return the bytes that wait in the socket's buffers and behind them; 0 if those buffers are empty."""
+        if self._transport is None or self._transport.is_closing():
+            return 0
+        buffered = self._transport.get_write_buffer_size() + unsent_in_kernel(self._transport.get_extra_info("socket"))
+        return buffered and buffered + len(self._unsent) + sum(self.lanes.queued_bytes)
 
     # -- inside
 

@@ -276,6 +276,10 @@ class TlsTransport:
         """Return the peers whose link is in the middle of sending or receiving, so that timeouts can allow for it."""
         return frozenset([peer for peer, link in self._links.items() if link.is_moving()])
 
+    def unsent(self) -> dict[bytes, int]:
+        """Return the bytes that wait in this machine for each peer that has any."""
+        return {peer: size for peer, link in self._links.items() if (size := link.unsent_bytes())}
+
     def source(self, peer: bytes) -> str:
         """Return the host from which a peer is linked, loopback if that is this machine; empty without a link."""
         link = self._links.get(peer)

@@ -49,6 +49,9 @@ WAITING_PER_BLOCK_MAX = 16
 WAITING_PER_PEER_MAX = 4
 # How long the node waits for gossip to bring missing transactions. Gossip sends a batch every few milliseconds.
 GOSSIP_GRACE = 10 * MILLISECOND
+# Over a busy link, a proposal overtakes more, and a request would only bring a second copy. So the node waits up to
+# BUSY_WAITS_MAX times more, while gossip keeps filling the block (REP-25).
+BUSY_GRACE, BUSY_WAITS_MAX = 250 * MILLISECOND, 4
 # Timeout of a request: several bad round trips. Doubles after each failed round of all peers, up to the maximum.
 ANSWER_TIMEOUT = 500 * MILLISECOND
 ANSWER_TIMEOUT_MAX = 4 * SECOND
@@ -122,6 +125,7 @@ class _Pending:
         "attempts",
         "awaited",
         "idle_waits",
+        "missing_before",
         "offers",
         "owner",
         "timeouts",
@@ -143,6 +147,7 @@ class _Pending:
         self.timeouts = 0  # timer firings while a request was open; never reset, so all requests share the extra time
         # `waits` counts timer firings before the first request, and `idle_waits` those at which a sender was idle.
         self.waits = self.idle_waits = 0
+        self.missing_before: int | None = None  # the owner's missing transactions when the last BUSY_GRACE began
         # Hashes of the announced transactions that the present wait is for.
         self.awaited: list[bytes] = []
 
@@ -270,10 +275,17 @@ class Assemblies:
         # If the block is still incomplete, ask again, unless a later request is already open.
         return ready if ready is not None or is_late else self.ask(block_hash)
 
-    def timed_out(self, block_hash: bytes, unheard: Container[bytes] = (), moving: Container[bytes] = ()) -> Step:
+    def timed_out(
+        self,
+        block_hash: bytes,
+        unheard: Container[bytes] = (),
+        moving: Container[bytes] = (),
+        busy: Container[bytes] = (),
+    ) -> Step:
         """Request what is missing after the grace period, or from the next peer after a timeout.
 
-        Keeps waiting if the asked peer is in `unheard` or `moving`, unless a validator is still to be asked.
+        Keeps waiting if the asked peer is in `unheard` or `moving`, unless a validator is still to be asked. `busy`
+        also has the peers for which this node has a backlog, a sign that gossip is slow.
         """
         pending = self._pending.get(block_hash)
         if pending is None:
@@ -297,6 +309,10 @@ class Assemblies:
             pending.awaited = self._hurry(offer.missing) if has_time and is_undisputed else []
             if pending.awaited:
                 return Wait(block_hash, ANSWER_TIMEOUT)
+            is_filling = pending.missing_before is None or len(offer.missing) < pending.missing_before
+            if is_filling and is_undisputed and pending.owner in busy and pending.waits <= BUSY_WAITS_MAX:
+                pending.missing_before = len(offer.missing)
+                return Wait(block_hash, BUSY_GRACE)
         return self.ask(block_hash)
 
     def resume(self, expects: Callable[[bytes], bool]) -> list[Step]:

@@ -12,16 +12,18 @@ spec/repetition.md.
 
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 
-from raclette.chain.block import BLOCK_BYTES_MAX, Block
+from raclette.chain.block import BLOCK_BYTES_MAX, BLOCK_TRANSACTIONS_MAX, Block
 from raclette.chain.chain import Chain
 from raclette.chain.compact import Lookup, Reassembly
+from raclette.chain.header import Header
 from raclette.chain.ledger import Transaction
 from raclette.chain.mempool import SHORT_ID_BYTES, Mempool
 from raclette.engine.events import Received
 from raclette.engine.message import Message, author_of
 from raclette.gossip.events import Topic
-from raclette.node.consensus.acceptance import accepted_block
+from raclette.node.consensus.acceptance import accepted_block, is_accepted
 from raclette.node.consensus.block_reassembly import OWNER as ASSEMBLY
 from raclette.node.consensus.block_reassembly import Ask, Assemblies, Ready, Step, Wait, Waiting
 from raclette.node.consensus.bounded_cache import remember
@@ -42,6 +44,8 @@ OWING_MAX = 1_024
 INCLUDED_BYTES_MAX = 2 * BLOCK_BYTES_MAX
 # Completed blocks that are kept for sync: a few views of a pipelined engine.
 ASSEMBLED_MAX = 16
+# Lists that are kept for sync. Each has at most 160 KB.
+LISTS_MAX = 64
 # The budget of listed bytes. Each byte that the chain includes refills it too, so an honest author uses it up only by
 # proposals that fail. The burst covers a full pipeline of the largest blocks.
 LISTED_BYTES_PER_SECOND, LISTED_BYTES_BURST = 64 * KIBIBYTE, 4 * BLOCK_BYTES_MAX
@@ -84,6 +88,8 @@ class BodyFetcher:
         # The last completed blocks. The engine may not take one, if its view is over or its parent is missing. Sync
         # then takes the body from here instead of downloading it.
         self.assembled: OrderedDict[bytes, Block] = OrderedDict()
+        # The lists of gossiped blocks that are left to sync, since their parents are missing.
+        self._lists: OrderedDict[bytes, tuple[Header, bytes]] = OrderedDict()
         self.relayed = 0  # received answers for a block that their sender has not signed
         self._chain_bytes = 0  # of the transactions that the chain has included since the start
         self._listed = ByteBudgets(lambda: out.now * LISTED_BYTES_PER_SECOND // SECOND + self._chain_bytes)
@@ -119,6 +125,12 @@ class BodyFetcher:
         transaction = self._included.get(transaction_hash[:SHORT_ID_BYTES])
         return transaction if transaction is not None and transaction.hash == transaction_hash else None
 
+    def proposed(self) -> set[bytes]:
+        """Return the hashes of the transactions in the last completed blocks that the engine has accepted."""
+        engine, chain = self._port.engine, self._chain
+        blocks = (block for block in self.assembled.values() if is_accepted(engine, chain, block.hash))
+        return set[bytes]().union(*(block.transaction_hashes for block in blocks))
+
     def _by_short_id(self, short_id: bytes) -> Transaction | None:
         return self._mempool.by_short_id(short_id) or self._included.get(short_id)
 
@@ -131,6 +143,19 @@ class BodyFetcher:
         if block is not None:
             self._deliver(block, (waiting,))
         return block is not None
+
+    def keep_list(self, header: Header, short_ids: bytes) -> None:
+        """Keep a block's list, for the case that sync proves the header. Nothing is checked until then."""
+        if len(short_ids) <= SHORT_ID_BYTES * BLOCK_TRANSACTIONS_MAX:
+            remember(self._lists, header.hash, (header, short_ids), LISTS_MAX)
+
+    def without_download(self, block_hash: bytes) -> Block | None:
+        """Return a block that sync wants, if it was completed here, or if the mempool has all of its kept list."""
+        if (entry := self._lists.pop(block_hash, None)) is not None and block_hash not in self.assembled:
+            with suppress(PeerFault):  # the list is only a hint
+                if (block := Reassembly(*entry, self._by_short_id).block()) is not None:
+                    remember(self.assembled, block_hash, block, ASSEMBLED_MAX)
+        return self.assembled.get(block_hash)
 
     def fetch(self, waiting: Waiting, short_ids: bytes) -> None:
         """Begin to complete the message's block from its sender's list. Raises PeerFault if that is false."""
@@ -203,7 +228,9 @@ class BodyFetcher:
     def fired(self, name: str) -> None:
         """Handle the timeout of a block's reconstruction."""
         # The timer's name is the block's hash. `unheard` holds the peers whose frames still wait to be decoded here.
-        self._execute_step(self._assemblies.timed_out(bytes.fromhex(name), self._links.unheard, self._links.moving))
+        links = self._links
+        busy = links.all() if self._out.now < links.saturated_until else links.busy()
+        self._execute_step(self._assemblies.timed_out(bytes.fromhex(name), links.unheard, links.moving, busy))
 
     def arrived(self, block: Block) -> None:
         """Release the messages that waited for a block that sync fetched."""

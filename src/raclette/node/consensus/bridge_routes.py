@@ -13,6 +13,7 @@ Times are in ns. REP-n are rules of spec/repetition.md.
 from collections import OrderedDict
 from collections.abc import Callable
 
+from raclette.engine.contract import awaited_leaders
 from raclette.node.consensus.engine_port import EnginePort
 from raclette.node.consensus.neighbours import Neighbourhood
 from raclette.node.host import Lane
@@ -33,12 +34,15 @@ OVERDUE_AFTER = 30 * SECOND
 class BridgeRoutes:
     """The exchange of link reports, and the routes that follow from them."""
 
-    def __init__(self, port: EnginePort, out: Outbound, links: Links, own_status: Callable[[], Status]) -> None:
+    def __init__(
+        self, port: EnginePort, out: Outbound, links: Links, own_status: Callable[[], Status], flood_max: int
+    ) -> None:
         # `port` holds the engine, `out` has the clock and sends frames, and `links` is the collection of linked peers.
         # `own_status` builds our current status.
         self._port, self._out, self._links, self._own_status = port, out, links, own_status
+        self._flood_max = flood_max
         self.neighbours = Neighbourhood(links)
-        # Linked peer -> its report. This is the dictionary that `neighbours` updates. While empty, nothing is relayed.
+        # Linked validator -> its report. `neighbours` updates this dictionary. While empty, nothing is relayed.
         self.reports = self.neighbours.reports
         # Our last link report (None before the first), and the linked peers that have it.
         self._report: Neighbours | None = None
@@ -57,6 +61,13 @@ class BridgeRoutes:
         engine = self._port.engine
         return engine.validators() if engine.needs_certificate else ()
 
+    @property
+    def _named(self) -> tuple[bytes, ...]:
+        """The validators that link reports are about: also many voters of a mined chain, for their ring (REP-11)."""
+        engine = self._port.engine
+        has_ring = len(self._links) >= self._flood_max and awaited_leaders(engine) is not None
+        return engine.validators() if engine.needs_certificate or has_ring else ()
+
     def missing(self) -> tuple[bytes, ...]:
         """Return the validators without a link to this one; empty if this node is no validator."""
         voters = self.voters
@@ -65,15 +76,15 @@ class BridgeRoutes:
 
     def is_voter(self, node_id: bytes) -> bool:
         """Return whether a node is a validator of a protocol with certificates."""
-        return node_id in self.neighbours.members(self.voters)
+        return bool(voters := self.voters) and node_id in self.neighbours.members(voters)
 
     def reach(self) -> tuple[bytes, ...]:
         """Estimate the reachable validators: the linked ones, or all others if a bridge leads to any unlinked one."""
-        return self.neighbours.reach(self.voters)
+        return self.neighbours.reach(voters) if (voters := self.voters) else ()
 
     def receivers(self, author: bytes) -> tuple[bytes, ...]:
         """Return the linked validators that rely on this node for messages of `author`."""
-        return self.neighbours.receivers(author, self.voters) if self.reports else ()
+        return self.neighbours.receivers(author, self.voters) if self.reports and self.voters else ()
 
     @property
     def is_used(self) -> bool:
@@ -83,16 +94,17 @@ class BridgeRoutes:
     @property
     def is_idle(self) -> bool:
         """Whether the validators form a full mesh, as far as reported, so that nothing is relayed."""
-        return not self.reports or self.neighbours.is_full_mesh(self.voters)
+        return not (self.reports and self.voters) or self.neighbours.is_full_mesh(self.voters)
 
     def is_among_voters(self) -> bool:
         """Return whether this node and every linked peer are validators that get all votes directly."""
         return self.is_voter(self._links.node_id) and len(self._links) == self._linked_count() and self.is_idle
 
     def _linked_count(self) -> int:
-        """Return the number of linked validators, if this node is a validator."""
-        voters = self.voters
-        return len(voters) - 1 - len(self.neighbours.missing(voters))
+        """Return the number of linked validators."""
+        named = self._named
+        is_named = self._links.node_id in self.neighbours.members(named)
+        return len(named) - is_named - len(self.neighbours.missing(named))
 
     def up(self, peer: bytes) -> None:
         """Note that the peer has been added to `links`."""
@@ -120,20 +132,20 @@ class BridgeRoutes:
 
     def record_report(self, peer: bytes, neighbours: Neighbours | None) -> None:
         """Record the link report of a peer's status (None keeps its earlier one), and schedule ours if it is due."""
-        if neighbours is not None and neighbours != self.reports.get(peer):
+        if neighbours is not None and neighbours != self.neighbours.report_of(peer):
             self.neighbours.set_report(peer, neighbours)
         self.schedule_report()
 
     def schedule_report(self) -> None:
         """Schedule a link report if a peer needs one."""
-        if not self._report_scheduled and self._has_uninformed_peer():
+        if not self._report_scheduled and self.has_uninformed_peer():
             self._report_scheduled = True
             self._out.set_timer(OWNER, TIMER, REPORT_DELAY)
 
     def fired(self, _: str) -> None:
         """Send the scheduled link report."""
         self._report_scheduled = False
-        if self._has_uninformed_peer():
+        if self.has_uninformed_peer():
             own = self._own_report()
             # A changed report goes to all peers, and an unchanged one only to those that lack it.
             listeners = tuple(peer for peer in self._links if own != self._report or peer not in self._informed)
@@ -149,13 +161,16 @@ class BridgeRoutes:
         return self._report
 
     def _must_report(self) -> bool:
-        """Return whether this is a validator that has received or sent a link report, or has an overdue link."""
+        """Return whether this node has sent a link report, or has a reason to send its first."""
+        if not self._port.engine.needs_certificate:
+            return self._links.node_id in self._named
         if not self.is_voter(self._links.node_id):
-            return False
+            # Its report spares the copies that one of its validators would relay from or to another (REP-10).
+            return bool(self._informed) or self._linked_count() > 1
         # A received report calls for an answer, and a sent one must be kept up to date.
         return bool(self.reports or self._informed) or any(map(self._is_overdue, self.neighbours.missing(self.voters)))
 
-    def _has_uninformed_peer(self) -> bool:
+    def has_uninformed_peer(self) -> bool:
         """Return whether a peer lacks our current link report, if one is needed. Non-validators get it too."""
         if not (len(self._links) and self._must_report()):
             return False
@@ -175,7 +190,7 @@ class BridgeRoutes:
 
     def _own_report(self) -> Neighbours:
         """Return this node's link report, as the shorter list: the missing validators or the linked ones."""
-        voters = self.voters
+        voters = self._named
         missing = self.neighbours.missing(voters)
         if len(missing) < self._linked_count():
             return Neighbours(frozenset(missing), all_but=True)  # "linked with all but these"

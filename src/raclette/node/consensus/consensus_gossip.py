@@ -19,8 +19,8 @@ from raclette.gossip.events import Topic
 from raclette.node.consensus.acceptance import may_gossip
 from raclette.node.consensus.bounded_cache import remember
 from raclette.node.consensus.engine_port import EnginePort, frame_of
+from raclette.node.consensus.thin_relay import ThinRelay
 from raclette.node.peers.gossip_handler import GossipHandler
-from raclette.node.peers.links import Links
 from raclette.node.wire import FarAhead, encode_engine
 from raclette.primitives.hashing import keccak256
 
@@ -33,8 +33,8 @@ STATEMENTS_MAX = 4_096
 class ConsensusGossip:
     """This node's part in the gossip of blocks and statements."""
 
-    def __init__(self, port: EnginePort, chain: Chain, links: Links, gossip: GossipHandler) -> None:
-        self._port, self._chain, self._links, self._gossip = port, chain, links, gossip
+    def __init__(self, port: EnginePort, chain: Chain, gossip: GossipHandler, relay: ThinRelay) -> None:
+        self._port, self._chain, self._gossip, self._relay = port, chain, gossip, relay
         # Gossiped blocks: block hash -> (frame, message kind).
         self._block_frames: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()
         # Statements by their hash: (frame, message kind) of published ones, and the sender of those only received.
@@ -104,17 +104,22 @@ class ConsensusGossip:
         item = keccak256(payload)
         remember(self._statements, item, (encode_engine(payload, None, public=True), message.kind), STATEMENTS_MAX)
         remember(self._statements_to_repeat, item, None, STATEMENTS_MAX)
-        # `origin` is the peer that the statement came from; None if it is our own.
-        self._gossip.publish(Topic.BLOCKS, (item,), origin=self._statement_senders.pop(item, None))
+        origin = self._statement_senders.pop(item, None)  # None if the statement is our own
+        self._gossip.publish(Topic.BLOCKS, (item,), origin, None if origin is None else self._relay.ring(origin))
 
     def _publish_block(self, block_hash: bytes, message: Message, origin: bytes | None) -> None:
         frame = frame_of(self._port.engine, message, public=True)
         remember(self._block_frames, block_hash, (frame, message.kind), PUBLIC_FRAMES_MAX)
-        self._gossip.publish(Topic.BLOCKS, (block_hash,), origin=origin)
+        self._gossip.publish(Topic.BLOCKS, (block_hash,), origin, self._relay.of_block(origin))
 
-    def repeat(self) -> None:
-        """Announce again the statements that have not led to a new head; a peer requests those it lacks (REP-4)."""
-        self._gossip.announce(self._links.all(), Topic.BLOCKS, tuple(self._statements_to_repeat))
+    def repeat(self, peers: tuple[bytes, ...]) -> None:
+        """Announce again the statements that have not led to a new head; a peer requests those it lacks (REP-4).
+
+        One that the engine has not passed on may have come too early for it, and so counts as new again.
+        """
+        self._gossip.announce(peers, Topic.BLOCKS, tuple(self._statements_to_repeat))
+        self._gossip.forget(Topic.BLOCKS, tuple(self._statement_senders))
+        self._statement_senders.clear()
 
     def head_moved(self) -> None:
         """Stop repeating the statements so far. A peer that lacks them learns of the new head, and syncs its block."""

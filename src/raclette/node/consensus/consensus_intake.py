@@ -76,6 +76,8 @@ class ConsensusIntake:
             return
         # With certificates, a direct message is part of the voting, and its header is left to the engine.
         if (public or not needs_certificate) and not self._should_reassemble(peer, header):
+            if short_ids:
+                self._bodies.keep_list(header, short_ids)
             return
         if short_ids is not None:
             try:

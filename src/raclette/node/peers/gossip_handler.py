@@ -8,7 +8,7 @@ lazy. The node reports payloads with `fresh`, validates the new ones, and passes
 - *Pushed*: sent whole, without a request.
 - *Announced*: named in an IHAVE with no size, or size 0. The receiver's `Gossip` requests it if no push brings it soon.
 - *Offered*: named in an IHAVE with its size. The receiver's `Pulls` requests it at its own pace. This addition to
-  Plumtree replaces the other two for a transaction above LARGE_BYTES, and on a link that is busy with a transfer.
+  Plumtree replaces the other two for a transaction above LARGE_BYTES, and on a link with a long backlog.
 
 Blocks are only pushed or announced. A *lane* is one of a link's send queues. `Lane.BLOCKS` has priority over
 `Lane.TRANSACTIONS`, so it also carries urgent control frames about transactions. REP-n are rules of spec/repetition.md.
@@ -40,7 +40,7 @@ from raclette.gossip.events import (
 from raclette.gossip.machine import Gossip
 from raclette.node.host import Lane
 from raclette.node.outbound import Outbound
-from raclette.node.peers.links import Links
+from raclette.node.peers.links import Links, split
 from raclette.node.peers.pulls import LARGE_BYTES, OFFERS_MAX, TICK, WINDOW_BYTES, Pulls
 from raclette.node.wire import IDS_PER_FRAME_MAX, Announced, encode_announcement, encode_gone
 
@@ -66,6 +66,7 @@ class GossipHandler:
         is_catching_up: Callable[[], bool],
         sizes: Callable[[Sequence[bytes]], Sequence[int]],
         answer: Callable[[Sequence[bytes]], tuple[list[tuple[bytes, str]], list[bytes]]],
+        on_request: Callable[[bytes, Collection[bytes]], None],
     ) -> None:
         """Start without neighbours.
 
@@ -79,7 +80,9 @@ class GossipHandler:
             sizes: returns the bytes of each transaction, or 0 if it is not in the mempool.
             answer: returns the frames for a request of transactions, and the ids that cannot be sent. Unlike the
                 topic's `Payloads`, it also finds transactions that have left the mempool for a recent block.
+            on_request: gets a peer and the ids of the transactions that it has requested.
         """
+        self._on_request = on_request
         self._gossip, self._out, self._links = gossip, out, links
         self._is_catching_up, self._sizes, self._answer_frames = is_catching_up, sizes, answer
         # Tracks the peers' offers and requests them. It is falsy while no offer or request is open.
@@ -125,9 +128,16 @@ class GossipHandler:
             self.pulls.arrived(ids, peer)
         return self._feed(GotItems(self._out.now, peer, topic, ids))
 
-    def publish(self, topic: Topic, ids: tuple[bytes, ...], origin: bytes | None = None) -> None:
+    def publish(
+        self,
+        topic: Topic,
+        ids: tuple[bytes, ...],
+        origin: bytes | None = None,
+        audience: Collection[bytes] | None = None,
+    ) -> None:
         """Pass on valid items from the peer `origin`. Our own transactions have None, and go to all peers (REP-16)."""
-        self._feed(Publish(self._out.now, topic, ids, origin))
+        now, is_busy = self._out.now, 2 * len(self._links.busy()) > len(self._links)
+        self._feed(Publish(now, topic, ids, origin, audience, is_busy, is_saturated=now < self._links.saturated_until))
 
     def learned(self, topic: Topic, ids: tuple[bytes, ...]) -> None:
         """Mark items as seen that arrived outside gossip, such as a block that this validator has helped to decide.
@@ -165,10 +175,11 @@ class GossipHandler:
         if topic is not Topic.TRANSACTIONS:
             self._send_whole(peers, topic, ids)
             return
-        # `by_load` splits the peers by whether their link is busy. A busy link gets only offers. An idle
-        # one gets up to WINDOW_BYTES pushed per call, and offers for the rest.
-        for group, is_busy in self._links.by_load(peers):
-            offered = _offers(self._sizes(ids), 0 if is_busy else WINDOW_BYTES, WINDOW_BYTES if again else LARGE_BYTES)
+        # An offer and its request cost almost as much as a payment, so they only bound a link's backlog. A *full* link
+        # gets only offers. Any other gets up to WINDOW_BYTES pushed per call, and offers for the rest.
+        full = {peer for peer, size in self._links.unsent.items() if size > WINDOW_BYTES}
+        for group, is_full in split(peers, self._links.moving | full if again else full):
+            offered = _offers(self._sizes(ids), 0 if is_full else WINDOW_BYTES, WINDOW_BYTES if again else LARGE_BYTES)
             # `offered` has the size of each item that must be offered, and 0 for each that is sent whole.
             pairs = list(zip(ids, offered, strict=True))
             self._send_whole(group, topic, [item for item, size in pairs if not size])
@@ -190,14 +201,12 @@ class GossipHandler:
             self._out.transmit(peers, _LANES[topic], frame, kind)
 
     def _send_control(self, peers: tuple[bytes, ...], verb: Verb, topic: Topic, ids: Sequence[bytes]) -> None:
-        """Send an IHAVE, GRAFT or PRUNE. Announced transactions become offers if they are large or the link is busy."""
+        """Send an IHAVE, GRAFT or PRUNE. Announced transactions become offers if they are large."""
         if verb is not Verb.IHAVE or topic is not Topic.TRANSACTIONS:
             self._transmit(peers, verb, topic, ids)
             return
-        for group, is_busy in self._links.by_load(peers):
-            # On an idle link the budget covers all small transactions, so only the large ones become offers.
-            offered = _offers(self._sizes(ids), push_bytes=0 if is_busy else len(ids) * LARGE_BYTES)
-            self._transmit(group, verb, topic, ids, offered if any(offered) else ())
+        offered = [size if size > LARGE_BYTES else 0 for size in self._sizes(ids)]
+        self._transmit(peers, verb, topic, ids, offered if any(offered) else ())
 
     def _transmit(
         self, peers: tuple[bytes, ...], verb: Verb, topic: Topic, ids: Sequence[bytes], sizes: Sequence[int] = ()
@@ -228,6 +237,8 @@ class GossipHandler:
                 self._schedule_tick()
             return
         ids = tuple(dict.fromkeys(message.ids))
+        if message.verb is Verb.GRAFT and topic is Topic.TRANSACTIONS:
+            self._on_request(peer, ids)
         self._feed(GotGraft(now, peer, topic, ids) if message.verb is Verb.GRAFT else GotPrune(now, peer, topic, ids))
 
     def fired(self, name: str) -> None:

@@ -1,4 +1,4 @@
-"""Requests for transactions that peers offer instead of pushing them: large ones, and all while a link is busy.
+"""Requests for transactions that peers offer instead of pushing them: large ones, and all behind a long backlog.
 
 If every peer pushed these, duplicates would fill slow links. So a peer only *offers* a transaction, by its size and its
 hash (the *item*), and the receiver requests what it still lacks, at its own pace. `gossip_handler.py` drives this.

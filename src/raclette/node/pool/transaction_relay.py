@@ -19,16 +19,17 @@ keyed by its hash. `offer` fills the lanes, and `_release` drains each in nonce 
 A `sender` is an account; `origin` is the peer that delivered a transaction, or None for a local client.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from heapq import heapify, heappop, heappush
 
 from raclette.chain.ledger import Transaction
 from raclette.chain.mempool import Mempool
 from raclette.chain.mempool_lanes import lane_key
-from raclette.gossip.events import Topic
 from raclette.node.outbound import Outbound
-from raclette.node.peers.gossip_handler import GossipHandler
 from raclette.primitives.units import SECOND
+
+# Gossips transactions, given their hashes and their origin.
+type Publisher = Callable[[tuple[bytes, ...], bytes | None], None]
 
 # The node routes this timer to the transaction handler, which then calls `end_interval`.
 OWNER, TIMER = "transactions", "replacements"
@@ -59,8 +60,8 @@ class _Lane:
 class TransactionRelay:
     """The pooled transactions that this node has not gossiped yet."""
 
-    def __init__(self, mempool: Mempool, gossip: GossipHandler, out: Outbound) -> None:
-        self._mempool, self._gossip, self._out = mempool, gossip, out
+    def __init__(self, mempool: Mempool, publish: Publisher, out: Outbound) -> None:
+        self._mempool, self._publish, self._out = mempool, publish, out
         self._lanes: dict[bytes, _Lane] = {}
         # Hash -> (origin, whether it replaced no other). A lane's entry that is not listed here is stale.
         self._withheld: dict[bytes, tuple[bytes | None, bool]] = {}
@@ -103,7 +104,7 @@ class TransactionRelay:
             self._withheld[tx_hash] = origin, tx_hash not in replaced
             touched[key] = None
         if ready:
-            self._gossip.publish(Topic.TRANSACTIONS, tuple(ready), origin)
+            self._publish(tuple(ready), origin)
         return len(ready) + (self._release(touched) if touched else 0)
 
     def head_moved(self, returned: Sequence[Transaction], included: Sequence[Transaction]) -> None:
@@ -151,7 +152,7 @@ class TransactionRelay:
                     by_origin.setdefault(origin, []).append(tx_hash)
                     count += replaces_none
         for origin, items in by_origin.items():
-            self._gossip.publish(Topic.TRANSACTIONS, tuple(items), origin)
+            self._publish(tuple(items), origin)
         return count
 
     def _add_allowance(self, sender: bytes, lane: _Lane) -> None:

@@ -582,9 +582,12 @@ class Sync:
                 if not self._next_round(now, wanted):
                     return
                 continue
-            hashes = self._queue.ask(peer, self._peers[peer].gas_batch)
+            hashes = self._queue.ask(peer, self._peers[peer].gas_batch, is_here=self._is_assembled)
             number = self._requests.open(now, peer, download=None, hashes=hashes)
             self._out.append(Ask(peer, GetBodies(number, tuple(hashes))))
+
+    def _is_assembled(self, block_hash: bytes) -> bool:
+        return self._assembled(block_hash) is not None
 
     def _awaits_arrival(self, now: int, wanted: Wanted) -> bool:
         """Return whether to leave a body to a compact block or a fetch, for one patience since it was queued."""

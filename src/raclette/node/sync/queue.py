@@ -16,7 +16,7 @@ TERM-n are rules of spec/terms.md.
 """
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from enum import Enum
 
 from raclette.chain.block import Block
@@ -180,8 +180,11 @@ class BlockQueue:
                 return
             self._to_request.popleft()
 
-    def ask(self, peer: bytes, gas: int) -> dict[bytes, int]:
-        """Mark as asked the first blocks that `peer` has not refused, up to `gas` or just one; return their gas."""
+    def ask(self, peer: bytes, gas: int, is_here: Callable[[bytes], bool] = lambda _: False) -> dict[bytes, int]:
+        """Mark as asked the first blocks that `peer` has not refused, up to `gas` or just one; return their gas.
+
+        The request ends before a block that `is_here`, and so needs no download.
+        """
         hashes: dict[bytes, int] = {}
         skipped: list[bytes] = []
         # Allow one even in a full window, as `can_request` does. `count` also bounds the search past refused blocks.
@@ -196,7 +199,7 @@ class BlockQueue:
                 continue
             cost = gas_of(wanted.header)
             gas -= cost
-            if hashes and gas < 0:
+            if hashes and (gas < 0 or is_here(block_hash)):
                 skipped.append(block_hash)
                 break
             wanted.state = State.ASKED

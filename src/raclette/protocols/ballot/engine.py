@@ -402,6 +402,10 @@ class Ballot:
         register = self.core.register(self._head())
         return {} if register is None else register.weights
 
+    def awaited_leaders(self) -> tuple[bytes, ...]:
+        """Return nobody, since any miner may propose. Many linked voters thus relay along a ring (REP-11)."""
+        return ()
+
     def validators(self) -> tuple[bytes, ...]:
         """Return the registered voters, sorted by node id."""
         register = self.core.register(self._head())

@@ -305,9 +305,12 @@ class HotStuffEngine(Replica):
                 return
 
     def announces(self, top: Header, proof: Decision) -> bool:
-        """Return whether we announce the final block `top`: the two leaders that collect its last votes do (HS-42)."""
-        view = proof.second.word.round
-        return self.me in (self.leader(view), self.leader(view + 1))
+        """Return whether we announce the final block `top`: the leader of the view of its last votes does (HS-42)."""
+        return self.me == self.leader(proof.second.word.round)
+
+    def awaited_leaders(self) -> tuple[bytes, ...]:
+        """Return the leaders of this view and the next, since a pending transaction starts the view timer."""
+        return self.committee.ids[self.leader(self.round)], self.committee.ids[self.leader(self.round + 1)]
 
     def contradicts(self, first: Word, second: Word) -> bool:
         """Extend equivocation to voting on a lower certificate than before (HS-50).

@@ -169,6 +169,10 @@ class MysticetiEngine(Replica):
             known = self._leaders[first] = list(in_turn)[: self.parameters.leaders]
         return known
 
+    def awaited_leaders(self) -> tuple[bytes, ...]:
+        """Return nobody: a leader that lacks a transaction still makes its vertex in time."""
+        return ()
+
     def leader(self, round: int) -> int:
         """Return a round's first leader."""
         return self.leaders(round)[0]

@@ -235,6 +235,11 @@ class SimplexEngine(DecidingEngine):
         """Return the committee's node ids in order."""
         return self.core.committee.ids
 
+    def awaited_leaders(self) -> tuple[bytes, ...]:
+        """Return the leaders of this iteration and the next, since a pending transaction starts the timer."""
+        committee, iteration = self.core.committee, self.core.promises.iteration
+        return committee.ids[committee.leader(iteration)], committee.ids[committee.leader(iteration + 1)]
+
     def ballot(self, message: Message) -> VoteInfo | None:
         """Return how the host may batch this vote with equal ones (SIM-8); None if it cannot be batched.
 

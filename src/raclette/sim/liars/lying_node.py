@@ -12,9 +12,7 @@ from raclette.engine.message import Message, author_of
 from raclette.node.host import HostEffect, Transmit
 from raclette.node.wire import parse
 from raclette.primitives.errors import PeerFault
-from raclette.primitives.units import MILLISECOND
 from raclette.protocols import find_protocol
-from raclette.protocols.parameters import parse_parameters
 from raclette.sim.liars.contract import LiarContext
 from raclette.sim.liars.liar import Liar
 from raclette.sim.liars.pooled import make_honest_node
@@ -25,10 +23,7 @@ CONSENSUS_FIELDS = ("engine", "public_message")
 
 def leader_timeout_ns(genesis: Genesis) -> int:
     """Return the time after which nodes replace a silent leader, before any back-off; 0 if the protocol has none."""
-    protocol = find_protocol(genesis.protocol)
-    name, factor = protocol.leader_timeout
-    parameters = dict(parse_parameters(protocol.parameters, genesis.protocol_parameters))
-    return int(factor * parameters[name] * MILLISECOND) if name else 0
+    return find_protocol(genesis.protocol).leader_timeout_ns(genesis.protocol_parameters)
 
 
 class LyingNode(Liar):

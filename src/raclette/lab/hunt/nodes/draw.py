@@ -60,7 +60,7 @@ _SMALL_NODES_MAX, _SMALL_FAULTS_MAX, _SMALL_LOAD_MAX = 5, 3, 10
 IDLE_ONE_IN = 200
 # One run in so many has *hasty* clients, which send several transactions at once, out of order, to different nodes.
 HASTY_ONE_IN = 3
-# One run in so many has validators that relay *thinly*: not to all peers, as in a large committee (REP-10).
+# One run in so many has validators that relay *thinly*: along a ring, as in a large committee (REP-11).
 THIN_ONE_IN = 3
 # One run in so many of those with liars has a validator whose ledger gives other results, in place of one of them.
 ODD_ONE_IN = 6
