@@ -21,11 +21,12 @@ from typing import TYPE_CHECKING, Any
 
 import orjson
 
+from raclette.primitives.errors import OVERLOADED
 from raclette.primitives.slow_links import time_to_carry
 from raclette.primitives.spelling import bare
 from raclette.primitives.units import SECOND
 from raclette.wallet.rpc_errors import RpcError, Unreachable
-from raclette.wallet.rpc_retries import accept, mark_undecided, may_repeat, refused_copies
+from raclette.wallet.rpc_retries import SEND, accept, mark_undecided, may_repeat, refused_copies
 from raclette.wallet.verification import verify
 
 # httpx and websockets are imported lazily: many commands import this module, and few connect.
@@ -42,6 +43,7 @@ IDLE_S = 4.0
 # Maximum attempts for a request whose connection breaks before the answer arrives.
 TRIES = 3
 CONNECTIONS_MAX = 100
+OVERLOAD_PAUSES_S = (0.1, 0.2, 0.4, 0.8, *[1.0] * 28)
 
 
 # Where a node listens for clients if nothing else is configured.
@@ -102,7 +104,20 @@ class RpcClient:
         await self._http.aclose()
 
     async def call(self, method: str, *parameters: Any) -> Any:
-        """Call a method and return its result. Raises RpcError, Unreachable."""
+        """Call a method and return its result. Raises RpcError, Unreachable.
+
+        A transaction that an overloaded node refuses is sent again, for about half a minute.
+        """
+        for pause_s in OVERLOAD_PAUSES_S if method == SEND else ():
+            try:
+                return await self._call_once(method, parameters)
+            except RpcError as error:
+                if str(error) != OVERLOADED:  # the refusal of a resent copy has another text
+                    raise
+            await asyncio.sleep(pause_s)
+        return await self._call_once(method, parameters)
+
+    async def _call_once(self, method: str, parameters: Sequence[Any]) -> Any:
         self._next += 1
         answer = await self._post({"jsonrpc": "2.0", "id": self._next, "method": method, "params": parameters})
         return _result(answer, method, parameters)

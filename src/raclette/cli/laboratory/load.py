@@ -28,9 +28,9 @@ from raclette.ledgers import traits_of
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.ledgers.evm.samples import sample_token_transfers
 from raclette.ledgers.samples import sample_parameters, sample_turns_of
-from raclette.primitives.errors import RacletteError
+from raclette.primitives.errors import OVERLOADED, RacletteError
 from raclette.primitives.hashing import keccak256
-from raclette.wallet.client import RpcClient, RpcSocket
+from raclette.wallet.client import OVERLOAD_PAUSES_S, RpcClient, RpcSocket
 
 # Transactions handed over in one request.
 BATCH = 50
@@ -142,11 +142,19 @@ class ClosedLoop:
         self._in_flight[index] += len(batch)
         self.submitted += len(batch)
         answers = await self._clients[index].call("raclette_sendRawTransactions", ["0x" + raw.hex() for raw in batch])
+        shed: list[bytes] = []
         for raw, answer in zip(batch, answers, strict=True):
             if not isinstance(answer, str):  # an accepted transaction is answered with its hash
                 self._sent.pop("0x" + keccak256(raw).hex(), None)
                 self._in_flight[index] -= 1
-                self.refused.append(str(answer["message"] if isinstance(answer, dict) else answer))
+                if (message := str(answer["message"] if isinstance(answer, dict) else answer)) == OVERLOADED:
+                    shed.append(raw)
+                else:
+                    self.refused.append(message)
+        if shed:
+            self.submitted -= len(shed)
+            self._queues[index].extendleft(reversed(shed))
+            await asyncio.sleep(OVERLOAD_PAUSES_S[0])
 
     def _block_committed(self, hashes: Sequence[str]) -> None:
         now = time.perf_counter()
