@@ -12,6 +12,9 @@ each, it is 3 MB, which takes 24 s at 1 Mbit/s. The invariant `efficiency` requi
 - all transactions are final at every node within `TIME_FACTOR` times the time that the largest share takes on one
   uplink, or within `DEADLINE_MIN_S` if that is longer;
 - no node sends more than `BYTES_FACTOR` times the largest share.
+
+A *calm* run instead has small payments at a steady rate on fast links. Its payments and their repair may take
+`CALM_FACTOR` times the shares, and its decisions as many times one copy for each node.
 """
 
 from collections import Counter
@@ -27,6 +30,7 @@ from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
 from raclette.lab.hunt.tactic import Schedule, Sink
 from raclette.ledgers.evm.planned_calls import Call
+from raclette.node.host import Lane
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, MILLISECOND, SECOND
@@ -34,12 +38,17 @@ from raclette.protocols import PROTOCOLS
 from raclette.protocols.terms import has_terms
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.models import NetworkSpec
+from raclette.sim.network import Frame
 from raclette.sim.simulate import Simulation
 from raclette.sim.upkeep import running_nodes
 
 _STREAM = 253  # id of the seed's random stream that draws a burst
 _STREAM_KIND = 258  # id of an independent one, which chooses between a burst and a healthy run
 TIME_FACTOR, DEADLINE_MIN_S, BYTES_FACTOR = 3, 15, 2
+_STREAM_CALM, CALM_FACTOR = 285, 1.3
+# The kinds of frames that spread transactions, and those that announce a final block.
+_SPREADING = ("transactions", "block-transactions", "get-block-transactions", "ihave", "graft", "prune", "bodies")
+_DECISIONS = ("committed", "finalized", "settled")
 # Bytes of data in one transaction, up to about the most that a mempool takes. The data is zeros, which cost least gas.
 DATA_SIZES = (3_000, 12_000, 48_000, 120_000)
 KBIT_PER_S = (1_000, 2_000, 4_000, 10_000)
@@ -54,6 +63,7 @@ _FIELD_RANGES = {
     "size": (0, 128_000),
     "kbit_per_s": (1, 10**6),
     "latency_ms": (0, 1_000),
+    "calm_rate": (0, 1_000),
 }
 
 
@@ -73,6 +83,7 @@ class BurstSchedule(Schedule):
     kbit_per_s: int = 1_000
     latency_ms: int = 1
     at_one: bool = False
+    calm_rate: int = 0  # payments a second in a calm run; 0 for a burst
 
     @property
     def places(self) -> int:
@@ -86,9 +97,10 @@ class BurstSchedule(Schedule):
 
     def describe(self) -> list[str]:
         where = "one of them" if self.at_one else "all in turn"
+        pace = f", {self.calm_rate} a second" if self.calm_rate else ""
         return [
             f"{self.nodes} {self.protocol} nodes, uplinks of {self.kbit_per_s:,} kbit/s, {self.latency_ms} ms apart",
-            f"{self.count} transactions of {self.size:,} bytes at {where}",
+            f"{self.count} transactions of {self.size:,} bytes at {where}{pace}",
         ]
 
     def check(self, path: str) -> None:
@@ -109,7 +121,9 @@ def draw_schedule(protocol: str, seed: int) -> Schedule:
     has_slow_uplinks = has_bursts(protocol) and not ledger_of_seed(seed) and random.chance(1, 3)
     if not has_slow_uplinks:
         return draw_healthy(protocol, seed)
-    return draw_download(protocol, seed) if random.chance(1, 3) else draw_burst(protocol, seed)
+    if random.chance(1, 3):
+        return draw_download(protocol, seed)
+    return draw_calm_load(protocol, seed) if Random(seed, _STREAM_CALM).chance(1, 3) else draw_burst(protocol, seed)
 
 
 def read_schedule(protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
@@ -148,6 +162,13 @@ def draw_burst(protocol: str, seed: int) -> BurstSchedule:
     )
 
 
+def draw_calm_load(protocol: str, seed: int) -> BurstSchedule:
+    """Draw a calm run."""
+    random = Random(seed, _STREAM)
+    nodes, latency_ms, rate = random.choice((4, 5, 7, 10)), random.choice((1, 20, 50)), random.choice((50, 100, 400))
+    return BurstSchedule(protocol, seed, nodes, 150, size=0, kbit_per_s=100_000, latency_ms=latency_ms, calm_rate=rate)
+
+
 def config_of(schedule: BurstSchedule) -> SimConfig:
     """Return the simulator's settings for this schedule."""
     nodes, data = schedule.nodes, bytes(schedule.size)
@@ -156,6 +177,7 @@ def config_of(schedule: BurstSchedule) -> SimConfig:
     count = schedule.count * (nodes if schedule.at_one else 1)
     calls = (Call(n % nodes, RECEIVER, b"" if schedule.at_one and n % nodes else data) for n in range(count))
     bits_per_s = 1_000 * schedule.kbit_per_s
+    interval = SECOND // schedule.calm_rate if schedule.calm_rate else MILLISECOND
     return SimConfig(
         protocol=schedule.protocol,
         ledger="evm",
@@ -166,7 +188,7 @@ def config_of(schedule: BurstSchedule) -> SimConfig:
         parameters=of_new_genesis(schedule.protocol, {}),  # the defaults of a newly created network
         accounts=nodes,
         # After `patience`, a client would also submit to the next node, and so change the shares.
-        workload=Workload(count=count, interval=MILLISECOND, patience=HOUR, calls=tuple(calls)),
+        workload=Workload(count=count, interval=interval, patience=HOUR, calls=tuple(calls)),
     )
 
 
@@ -190,7 +212,15 @@ def play_burst(schedule: BurstSchedule, tactic: str, sink: Sink | None = None) -
         return sum(location is None or location[0].number > chain.finalized.number for chain, location in locations)
 
     bytes_sent: Counter[int] = Counter()  # by node, for messages of all kinds
-    world.network.on_sent = lambda frame: bytes_sent.update({frame.sender: len(frame.payload)})
+    spread_bytes = 0
+
+    def count(frame: Frame) -> None:
+        nonlocal spread_bytes
+        bytes_sent[frame.sender] += len(frame.payload)
+        announces_block = frame.kind == "ihave" and frame.lane == Lane.BLOCKS
+        spread_bytes += len(frame.payload) if frame.kind in _SPREADING and not announces_block else 0
+
+    world.network.on_sent = count
     world.run_until(start)
     while world.kernel.now < end and (simulation.clients.waiting or count_unfinished()):
         world.run_until(min(end, world.kernel.now + SECOND // 2))
@@ -201,7 +231,13 @@ def play_burst(schedule: BurstSchedule, tactic: str, sink: Sink | None = None) -
         problems.append(
             f"{subject} are not final after {elapsed_ns / SECOND:.1f} s; the links need {needed_ns / SECOND:.1f} s"
         )
-    if max_bytes_sent > BYTES_FACTOR * largest_share:
+    if schedule.calm_rate:
+        if spread_bytes > CALM_FACTOR * sum(relay_bytes):
+            problems.append(f"payments have taken {spread_bytes:,} bytes, where the shares are {sum(relay_bytes):,}")
+        decisions = sum(report.messages.get(kind, 0) for kind in _DECISIONS)
+        if decisions > CALM_FACTOR * report.height * (config.nodes - 1):
+            problems.append(f"{config.nodes} nodes have sent {decisions:,} decisions for {report.height:,} blocks")
+    elif max_bytes_sent > BYTES_FACTOR * largest_share:
         problems.append(f"a node has sent {max_bytes_sent:,} bytes, where the largest share is {largest_share:,}")
     breaches = [  # violations that the simulator's own checkers found
         Breach(entry["checker"], entry["detail"], entry["time_ms"] * MILLISECOND, entry["node"])
