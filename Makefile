@@ -68,7 +68,7 @@ endef
 .PHONY: help setup demo test test-slow test-all long check lint types imports pages ci format hunt mutants experiments matrix kill soak upgrade
 .PHONY: evm-tests rpc-tests evm-fuzz web3-tests contracts clients browser operations belenios readme wheels containers speed bench nightly protobuf docs site pictures score comparison liar-table
 .PHONY: requirements clean nightly-evm nightly-hunts nightly-soak nightly-speed lowest first-patch unusable-venv setup-javascript nodejs
-.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release server crowd arm windows types-windows released-names static upgrade-previous ethereum-cases
+.PHONY: findings nightly-findings hunt-coverage gate test-gate test-area release server crowd goodput arm windows types-windows released-names static upgrade-previous ethereum-cases
 
 # A stamp exists only while its step is complete.
 $(VENV)/run.stamp: $(shell .ci/venv check $(VENV) $(PYTHON) 2> /dev/null || echo unusable-venv)
@@ -338,6 +338,9 @@ else
 	$(BIN)/raclette lab bench all --json > build/speed.json
 	$(BIN)/python -m raclette.cli.benchmarks.speed_page docs/reference/performance.md < build/speed.json
 endif
+
+goodput: $(VENV)/run.stamp ## On an idle machine, measure goodput against offered load on shaped links (Linux; ARGS="--help")
+	$(BIN)/python tools/goodput.py $(ARGS)
 
 crowd: $(VENV)/dev.stamp ## Play a crowd of voters or wallets behind Caddy (needs Chromium and Node.js 26; ARGS="voters 300"; without ARGS, its help)
 	PYTHONPATH=tools:tests:tests/explorer:tests/operations:tests/rpc:tests/webapp $(BIN)/python -m crowd $(or $(ARGS),--help)
