@@ -95,9 +95,10 @@ class NoHonestBan(Base):
             if not host.alive or not isinstance(host.node, Node):
                 continue
             penalties = host.node.penalties
+            wrongdoers = penalties.rations.wrongdoers()
             for other in honest:
                 ban_ns = penalties.banned_for(other.node_id)
-                is_shut_out = ban_ns or other.node_id in penalties.rations.wrongdoers()
+                is_shut_out = ban_ns or other.node_id in wrongdoers
                 if is_shut_out and (host.index, other.index) not in self._reported:
                     self._reported.add((host.index, other.index))
                     reasons = ", ".join(f"{reason} {count}" for reason, count in penalties.counts().items())

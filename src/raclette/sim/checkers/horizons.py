@@ -86,6 +86,8 @@ class Horizons(Base):
         for host in world.hosts:
             if not (host.honest and host.alive and isinstance(node := host.node, Node)):  # a running, honest full node
                 continue
+            if not node.engine.needs_certificate:  # a mined chain has no evidence, as below
+                continue
             # `node.out.now` is the latest time that the node has seen; the host's clock may be behind it.
             evidence = evidence_of(node, max(host.now, node.out.now))
             if evidence.age_ms is None:  # the node cannot tell when it was last current, as on a mined chain

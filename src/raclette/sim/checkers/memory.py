@@ -95,6 +95,7 @@ class MemoryBounds(Base):
         sizes = on_nodes(subject.config.protocol).sizes or declared(subject.config.protocol, "sizes") or (lambda _: ())
         self._instruments = tuple(instruments) or (node_sizes, lambda node: map(Size._make, sizes(node.engine)))
         self._sampled_at = -SECOND
+        self._last_events: dict[int, tuple[int, int]] = {}  # by node, at its last sample: its crashes, and its clock
         self._reported: set[tuple[int, str]] = set()  # (node index, structure's name)
 
     def look(self, world: World) -> None:
@@ -104,7 +105,10 @@ class MemoryBounds(Base):
         self._sampled_at = world.kernel.now
         for host in world.hosts:
             if host.honest and host.alive and isinstance(host.node, Node):
-                self._measure(world, host.index, host.node, self._instruments)
+                last_event = host.crashes, host.node.out.now
+                if self._last_events.get(host.index) != last_event:  # only an event changes a size
+                    self._last_events[host.index] = last_event
+                    self._measure(world, host.index, host.node, self._instruments)
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
         """Measure sync's tables whenever an answer arrives, since a whole sync can fit between two samples."""
