@@ -67,6 +67,16 @@ def test_the_pending_block_is_made_once_however_many_ask_and_again_when_more_wai
     assert len(made) == 2
 
 
+def test_reused_pending_block_is_never_behind_the_head(world: World, monkeypatch) -> None:
+    monkeypatch.setattr("raclette.rpc.pending.CHEAP_S", -1)
+    monkeypatch.setattr("raclette.rpc.pending.REUSE_FACTOR", 10**9)
+    before = int(call(world, "eth_getBalance", BOB, "pending"), 16)
+    call(world, "eth_sendRawTransaction", transfer(0, 0, value=5))
+    assert int(call(world, "eth_getBalance", BOB, "pending"), 16) == before
+    world.mine()
+    assert int(call(world, "eth_getBalance", BOB, "pending"), 16) == before + 5
+
+
 def test_send_sync_returns_the_receipt_or_the_hash_on_timeout(world: World) -> None:
     with ThreadPoolExecutor(1) as someone:
         waiting = someone.submit(call, world, "eth_sendRawTransactionSync", transfer(0, 0), 20_000)

@@ -24,7 +24,8 @@ from raclette.rpc.state_snapshots import SnapshotCache, StateSnapshot
 # Most mempool transactions that are tried for the block. A full block of the default size has 1,428 transfers.
 CANDIDATES_MAX = 5_000
 # If building a block took more CPU seconds than CHEAP_S, the block is reused for REUSE_FACTOR times that duration, even
-# if the mempool changes. That limits this work to about 1/REUSE_FACTOR of the time.
+# if the mempool changes. That limits this work to about 1/REUSE_FACTOR of the time. A new head in that time gets an
+# empty block instead, since a reused one would show an older state than `latest`.
 CHEAP_S = 0.02
 REUSE_FACTOR = 10
 
@@ -71,16 +72,19 @@ class PendingBlocks:
             may_be_stale = not view.pending_is_exact and time.monotonic() < self._reuse_until
             context = view.next_context()
             version = view.version, context.timestamp
-            if newest is not None and (self._version == version or may_be_stale):
+            head = view.head
+            is_on_head = newest is not None and newest.block.header.parent_hash == head.hash
+            if newest is not None and (self._version == version or (may_be_stale and is_on_head)):
                 return newest
-            head, candidates = view.head, _candidates(view.pool.candidates())
+            candidates = [] if may_be_stale else _candidates(view.pool.candidates())
             snapshot = await snapshot_after(head)
             newest, cpu_s = await run_in_thread(lambda: _build(view.ledger, head, context, candidates, snapshot))
             # The block's hash does not cover the state. After a development chain has edited its state directly, the
             # same hash can recur, and the old entry is replaced.
             self._cache.put(newest.block.hash, newest)
-            self._newest_hash, self._version = newest.block.hash, version
-            self._reuse_until = time.monotonic() + cpu_s * REUSE_FACTOR if cpu_s > CHEAP_S else 0.0
+            self._newest_hash, self._version = newest.block.hash, None if may_be_stale else version
+            if not may_be_stale:
+                self._reuse_until = time.monotonic() + cpu_s * REUSE_FACTOR if cpu_s > CHEAP_S else 0.0
             return newest
 
 
