@@ -6,10 +6,12 @@ import pytest
 from cluster import Cluster
 from test_node import transfers
 
+from raclette.chain.ledger import Early
 from raclette.lab.scenario.load import scenario_from
 from raclette.lab.scenario.resolve import resolve
 from raclette.lab.scenario.run import to_config
 from raclette.node.host import Unsent
+from raclette.node.pool.uplink_guard import UplinkGuard
 from raclette.node.wire import parse
 from raclette.primitives.errors import OVERLOADED, Refused
 from raclette.primitives.units import SECOND
@@ -119,3 +121,17 @@ def test_node_that_has_missed_one_block_downloads_no_later_body() -> None:
     assert len(cluster.heads()) == 1
     requests = (parse(sent.frame).get_bodies for index, sent in cluster.sent if sent.kind == "get-bodies")
     assert {one for request in requests for one in request.hashes} == {cluster.node(0).chain.canonical(1).hash}
+
+
+def test_payment_that_spends_a_pooled_one_is_refused_as_overload(monkeypatch) -> None:
+    cluster = Cluster()
+    (raw,) = transfers(cluster.start(), 1)
+    node = cluster.node(1)
+
+    def admit(transaction, state):
+        raise Early("unknown-output", "its parent is not in a block", needs=(bytes(32),))
+
+    monkeypatch.setattr(UplinkGuard, "refuses", lambda self, now: True)
+    monkeypatch.setattr(type(node.mempool), "admit", lambda self, *arguments: admit(*arguments))
+    with pytest.raises(Refused, match="links cannot carry"):
+        cluster.submit(1, raw)

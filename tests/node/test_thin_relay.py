@@ -145,15 +145,34 @@ def test_leader_behind_an_unreported_gap_gets_the_backlog_and_then_each_payment_
     assert not len(cluster.run(20).node(origin).mempool)
 
 
-def test_halt_costs_the_same_few_announcements_for_any_backlog() -> None:
-    def announced_bytes(count: int) -> int:
+@pytest.mark.parametrize("protocol", ["pbft", "mysticeti"])
+def test_requests_make_a_node_name_its_backlog_once_to_each_leader(protocol: str) -> None:
+    cluster = started(SIZE + 1, flood_max=15, protocol=protocol)
+    cluster.keep = lambda sender, receiver, sent: False
+    raws = sample_transfers(400, 1, cluster.genesis.chain_id, accounts=20)
+    for raw in raws:
+        cluster.submit(5, raw)
+    request = encode_announcement(Verb.GRAFT, Topic.TRANSACTIONS, [cluster.node(5).decode(raws[0]).hash])
+    cluster.run(1_000).sent.clear()
+    for _ in range(10):
+        for requester in (0, 1, SIZE):
+            cluster.inject(5, requester, request)
+        cluster.run(50)
+    lists = [sent.peers for _, sent in cluster.sent if sent.kind == "ihave" and len(sent.frame) > 5_000]
+    assert lists == [(cluster.ids[0],), (cluster.ids[1],)]
+
+
+def test_halt_costs_the_same_repair_for_any_backlog() -> None:
+    def repair_bytes(count: int) -> int:
         cluster = started()
         cluster.keep = lambda sender, receiver, sent: sent.kind in ("transactions", "ihave", "graft")
         for raw in sample_transfers(count, 1, cluster.genesis.chain_id, accounts=20):
             cluster.submit(3, raw)
-        return sum(len(sent.frame) * len(sent.peers) for _, sent in cluster.run(9_000).sent if sent.kind == "ihave")
+        cluster.run(100).sent.clear()
+        repair = (sent for _, sent in cluster.run(9_000).sent if sent.kind in ("ihave", "transactions"))
+        return sum(len(sent.frame) * len(sent.peers) for sent in repair)
 
-    assert announced_bytes(400) == announced_bytes(20) > 0
+    assert repair_bytes(400) == pytest.approx(repair_bytes(20), rel=0.02)  # the sizes of payments differ slightly
 
 
 def test_transaction_that_followers_withhold_reaches_all_by_repetition() -> None:

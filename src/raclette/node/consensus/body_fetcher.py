@@ -126,9 +126,12 @@ class BodyFetcher:
         return transaction if transaction is not None and transaction.hash == transaction_hash else None
 
     def proposed(self) -> set[bytes]:
-        """Return the hashes of the transactions in the last completed blocks that the engine has accepted."""
+        """Return the hashes of the transactions in the latest accepted blocks: own ones, and those completed here."""
         engine, chain = self._port.engine, self._chain
-        blocks = (block for block in self.assembled.values() if is_accepted(engine, chain, block.hash))
+        above_head = [header.hash for header in chain.headers_beside() if header.number > chain.head.number]
+        hashes = dict.fromkeys((*self.assembled, *above_head[-ASSEMBLED_MAX:]))
+        accepted = (one for one in hashes if is_accepted(engine, chain, one))
+        blocks = filter(None, (self.assembled.get(one) or chain.block(one) for one in accepted))
         return set[bytes]().union(*(block.transaction_hashes for block in blocks))
 
     def _by_short_id(self, short_id: bytes) -> Transaction | None:

@@ -136,8 +136,12 @@ class GossipHandler:
         audience: Collection[bytes] | None = None,
     ) -> None:
         """Pass on valid items from the peer `origin`. Our own transactions have None, and go to all peers (REP-16)."""
-        now, is_busy = self._out.now, 2 * len(self._links.busy()) > len(self._links)
+        now, is_busy = self._out.now, self.is_congested()
         self._feed(Publish(now, topic, ids, origin, audience, is_busy, is_saturated=now < self._links.saturated_until))
+
+    def is_congested(self) -> bool:
+        """Return whether most links are busy."""
+        return 2 * len(self._links.busy()) > len(self._links)
 
     def learned(self, topic: Topic, ids: tuple[bytes, ...]) -> None:
         """Mark items as seen that arrived outside gossip, such as a block that this validator has helped to decide.
@@ -237,9 +241,9 @@ class GossipHandler:
                 self._schedule_tick()
             return
         ids = tuple(dict.fromkeys(message.ids))
+        self._feed(GotGraft(now, peer, topic, ids) if message.verb is Verb.GRAFT else GotPrune(now, peer, topic, ids))
         if message.verb is Verb.GRAFT and topic is Topic.TRANSACTIONS:
             self._on_request(peer, ids)
-        self._feed(GotGraft(now, peer, topic, ids) if message.verb is Verb.GRAFT else GotPrune(now, peer, topic, ids))
 
     def fired(self, name: str) -> None:
         """Handle PULL_TIMER, or a timer that `Gossip` has set and named."""

@@ -3,13 +3,14 @@
 A node relays no transaction to a peer that its origin serves (REP-10). If the origin lies, or a frame is lost, the
 leader may lack it. Other validators need no repair, since they fetch what they lack with the block.
 
-A pooled transaction is *overdue* once it has waited for the *delay*. Under overload all are, so a node names only a few
-at a time, and the others only to a leader that has requested one of those (REP-21). REP-n are rules of
-spec/repetition.md. Times are in nanoseconds.
+A pooled transaction is *overdue* once it has waited for the *delay*, or blocks have passed it over. Under overload all
+are, so a node names only a few at a time, and the others only to a leader that has requested one of those (REP-21).
+REP-n are rules of spec/repetition.md. Times are in nanoseconds.
 """
 
 from collections import OrderedDict, deque
-from collections.abc import Callable, Collection, Container
+from collections.abc import Callable, Collection
+from typing import NamedTuple
 
 from raclette.chain.mempool import Mempool
 from raclette.gossip.events import Topic
@@ -23,6 +24,18 @@ OWNER, TIMER = "overdue", "look"
 DELAY_MAX, DELAY_MIN = 500 * MILLISECOND, 20 * MILLISECOND
 # The transactions that one look names to a leader that has requested none.
 SAMPLE = 8
+# The most that are pushed to one that has.
+PUSHED_MAX = 64
+# After so many new heads, a quarter of the delay suffices.
+HEADS = 3
+
+
+class _Batch(NamedTuple):
+    """Transactions, with the time and the count of new heads at which they were gossiped."""
+
+    ids: tuple[bytes, ...]
+    time: int
+    heads: int
 
 
 class OverdueTransactions:
@@ -37,19 +50,21 @@ class OverdueTransactions:
         gossip: GossipHandler,
         relay: ThinRelay,
         out: Outbound,
-        proposed: Callable[[], Container[bytes]],
+        proposed: Callable[[], Collection[bytes]],
     ) -> None:
         self._mempool, self._gossip, self._relay, self._out, self._proposed = mempool, gossip, relay, out, proposed
         self._delay = DELAY_MAX
-        self._recent: deque[tuple[int, tuple[bytes, ...]]] = deque()  # with the time at which they were gossiped
-        # In the order of their turns for a sample. Each has the leader that was last told of all, if any.
-        self._overdue: OrderedDict[bytes, bytes | None] = OrderedDict()
-        self._requesters: set[bytes] = set()  # the peers that have requested an overdue one since the last look
+        self._recent: deque[_Batch] = deque()
+        self._heads = 0  # since the start
+        # In the order of their turns for a sample, each with the number of the look that found it overdue.
+        self._overdue: OrderedDict[bytes, int] = OrderedDict()
+        self._looks = 0  # that have found any
+        self._told: dict[bytes, int] = {}  # leader -> the value of `_looks` when it was last told of all
         self._waiting_since = 0  # the time of the last new head, or of the first transaction after it
         self._look_at: int | None = None
 
     def __len__(self) -> int:
-        return len(self._overdue) + sum(len(ids) for _, ids in self._recent)
+        return len(self._overdue) + sum(len(batch.ids) for batch in self._recent)
 
     def set_leader_timeout(self, timeout: int) -> None:
         """Fit the delay to the time after which the engine gives up a leader; 0 if it never does."""
@@ -62,20 +77,23 @@ class OverdueTransactions:
         if self._relay.repairs:
             if self._look_at is None:
                 self._waiting_since = self._out.now
-            self._recent.append((self._out.now, ids))
+            self._recent.append(_Batch(ids, self._out.now, self._heads))
             self._look_within(self._delay)
 
     def requested(self, peer: bytes, ids: Collection[bytes]) -> None:
-        """Note a peer's request for transactions."""
-        if not self._overdue.keys().isdisjoint(ids):
-            self._requesters.add(peer)
-            self._look_within(self._delay // 10)
+        """Tell a leader that requests an overdue transaction of all the others, of each only once."""
+        told = self._told.get(peer, 0)
+        if told == self._looks or self._overdue.keys().isdisjoint(ids) or peer not in self._relay.leaders():
+            return
+        self._told[peer], skipped = self._looks, {*self._proposed(), *ids}
+        untold = (one for one, look in self._overdue.items() if look > told and one not in skipped)
+        self._tell((peer,), list(filter(self._mempool.is_executable, untold)), PUSHED_MAX)
 
     def head_moved(self) -> None:
         """Look again soon, since the engine now starts its timeout anew."""
-        self._waiting_since = self._out.now
+        self._waiting_since, self._heads = self._out.now, self._heads + 1
         if self._look_at is not None:
-            self._look_within(self._delay)
+            self._look_within(self._delay // 2)
 
     def _look_within(self, delay: int) -> None:
         if self._look_at is None or self._out.now + delay < self._look_at:
@@ -86,13 +104,11 @@ class OverdueTransactions:
         """Tell the leaders of overdue transactions."""
         self._look_at, still = None, self._out.now - self._waiting_since
         self._collect()
-        requesters, self._requesters = self._requesters, set()
         if sample := self._take_sample():
             leaders, proposed = self._relay.leaders(), self._proposed()
             if unproposed := [one for one in sample if one not in proposed]:
-                self._gossip.announce(leaders, Topic.TRANSACTIONS, unproposed)
-            for leader in filter(requesters.__contains__, leaders):
-                self._announce_all(leader, proposed)
+                # The last is only announced, so that a leader that lacks it shows this by a request.
+                self._tell(leaders, unproposed, pushed_max=len(unproposed) - 1)
             # REP-22: a liar can announce a transaction and withhold it, or list it in a proposal that fails.
             if still >= (self._delay if unproposed else 2 * self._delay):
                 self._gossip.push(leaders, Topic.TRANSACTIONS, [best.hash for best in self._mempool.best(1)])
@@ -104,22 +120,34 @@ class OverdueTransactions:
         is_executable = self._mempool.is_executable
         if len(self._overdue) > 2 * len(self._mempool):
             self._overdue = OrderedDict(item for item in self._overdue.items() if is_executable(item[0]))
-        while self._recent and self._recent[0][0] + self._delay * 9 // 10 <= self._out.now:  # a burst is due as a whole
-            self._overdue.update(dict.fromkeys(filter(is_executable, self._recent.popleft()[1])))
+        newly_overdue: list[bytes] = []
+        while self._recent and self._is_overdue(self._recent[0]):
+            newly_overdue += filter(is_executable, self._recent.popleft().ids)
+        if not self._overdue:
+            self._told.clear()
+        if newly_overdue:
+            self._looks += 1
+            self._overdue.update(dict.fromkeys(newly_overdue, self._looks))
+
+    def _is_overdue(self, batch: _Batch) -> bool:
+        # A tenth is waived, so that the look for a burst's first transaction covers all of it.
+        wait = self._delay // 4 if self._heads >= batch.heads + HEADS else self._delay * 9 // 10
+        return batch.time + wait <= self._out.now
 
     def _take_sample(self) -> list[bytes]:
         """Return the overdue transactions whose turn it is, and forget those before them that no block can take."""
         sample: list[bytes] = []
         for _ in range(len(self._overdue)):
-            transaction_hash, told = self._overdue.popitem(last=False)
+            transaction_hash, look = self._overdue.popitem(last=False)
             if self._mempool.is_executable(transaction_hash):
-                self._overdue[transaction_hash] = told
+                self._overdue[transaction_hash] = look
                 sample.append(transaction_hash)
                 if len(sample) == SAMPLE:
                     break
         return sample
 
-    def _announce_all(self, leader: bytes, proposed: Container[bytes]) -> None:
-        untold = [one for one, told in self._overdue.items() if told != leader and one not in proposed]
-        self._overdue.update(dict.fromkeys(untold, leader))
-        self._gossip.announce((leader,), Topic.TRANSACTIONS, list(filter(self._mempool.is_executable, untold)))
+    def _tell(self, peers: tuple[bytes, ...], ids: list[bytes], pushed_max: int) -> None:
+        """Push the first transactions, which saves the wait for a request, unless the links have no room for copies."""
+        pushed = 0 if self._gossip.is_congested() else pushed_max
+        self._gossip.push(peers, Topic.TRANSACTIONS, ids[:pushed])
+        self._gossip.announce(peers, Topic.TRANSACTIONS, ids[pushed:])
