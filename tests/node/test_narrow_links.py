@@ -66,9 +66,10 @@ def test_overloaded_node_refuses_before_it_promises_and_names_other_reasons_firs
     included, *pending, refused = transfers(cluster.start(), 100)
     cluster.submit(1, included)
     cluster.run(100).keep = lambda sender, receiver, sent: False
+    back_up(cluster, 1)
     for raw in pending:
         cluster.submit(1, raw)
-    back_up(cluster.run(300), 1)
+    cluster.run(300)
     node = cluster.node(1)
     _, refusals = node.submit_many(cluster.now, [node.decode(raw) for raw in (included, pending[0], refused)])
     assert [refusal.reason for refusal in refusals] == ["nonce-too-low", "already-known", "pool-full"]

@@ -26,7 +26,7 @@ class Uplink:
             for _ in range(count):
                 self.links.unsent = {peer: size for peer, size in self.backlogs.items() if size}
                 if not self.guard.refuses(self.now):
-                    self.guard.accepted(self.now, SIZE)
+                    self.guard.accepted(self.now, [SIZE])
                     self.backlogs = {peer: size + SIZE for peer, size in self.backlogs.items()}
                     accepted += 1
             self.longest = max(self.longest, min(self.backlogs.values()) // SIZE)
@@ -57,6 +57,22 @@ def test_few_payments_behind_a_large_transfer_are_accepted() -> None:
     uplink = Uplink(500, 500, 500)
     uplink.backlogs = dict.fromkeys(uplink.rates, 200_000)
     assert uplink.offer(1, every_ms=200, seconds=5) == 100
+
+
+def test_steady_payments_are_accepted_behind_a_large_transaction_that_leaves_soon() -> None:
+    uplink = Uplink(4_000, 4_000, 4_000)
+    uplink.offer(1, every_ms=10, seconds=5)
+    uplink.guard.accepted(uplink.now, [120_000])
+    uplink.backlogs = dict.fromkeys(uplink.rates, 120_000)
+    assert uplink.offer(1, every_ms=10, seconds=1) == 100
+
+
+def test_fresh_backlog_is_not_taken_for_an_earlier_batch() -> None:
+    uplink = Uplink(FAST, FAST, FAST)
+    assert not uplink.guard.refuses(0)
+    uplink.guard.accepted(0, [SIZE] * 200)
+    uplink.links.unsent = dict.fromkeys(uplink.rates, 20_000)
+    assert not uplink.guard.refuses(3_000 * MILLISECOND)
 
 
 def test_stuck_peers_do_not_prolong_the_refusals_of_a_past_overload() -> None:

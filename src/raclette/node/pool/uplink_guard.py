@@ -7,10 +7,11 @@ REP-n are rules of spec/repetition.md. Times are in nanoseconds.
 """
 
 from collections import deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from itertools import takewhile
 
 from raclette.node.peers.links import Links
+from raclette.node.peers.pulls import LARGE_BYTES
 from raclette.primitives.units import KIBIBYTE, MILLISECOND, SECOND
 
 # A transaction that is still unsent after this time is *late*. A longer time lets a longer queue grow under overload.
@@ -37,9 +38,12 @@ class UplinkGuard:
         self._newer_bytes = self._older_bytes = 0
         self._window: int | None = None
         self._refused_at = self._resized_at = 0
+        self._sent_until = 0  # what was accepted before this time has left
+        self._backlog_since: int | None = None  # when the present backlog was first seen
 
-    def accepted(self, now: int, size: int) -> None:
-        """Note the bytes of clients' transactions that the node has just accepted."""
+    def accepted(self, now: int, sizes: Iterable[int]) -> None:
+        """Note clients' transactions that the node has just accepted. A large one counts little, being late anyway."""
+        size = sum([min(one, LARGE_BYTES) for one in sizes])
         self._age(now)
         self._newer.append((now, size))
         self._newer_bytes += size
@@ -47,13 +51,18 @@ class UplinkGuard:
     def refuses(self, now: int) -> bool:
         """Return whether transactions that arrive now must be refused, and adapt the window."""
         least, typical, most = self._backlogs()
-        self._age(now)
         if self._links.saturated_until <= now:
             self._window = None
         # TCP shares an uplink unequally, so a window that followed the best link would let the others fall behind.
         backlog = least if self._window is None else typical
+        if not backlog:
+            self._sent_until, self._backlog_since = now - BURST_TIME, None
+        elif self._backlog_since is None:
+            self._backlog_since = now
+        self._age(now)
         # A link sends transactions in order, so the newer ones are at the end of its backlog.
-        is_late = min(backlog - self._newer_bytes, self._older_bytes) > LATE_BYTES_MAX
+        has_lasted = self._backlog_since is not None and self._backlog_since + LATE_AFTER <= now
+        is_late = has_lasted and min(backlog - self._newer_bytes, self._older_bytes) > LATE_BYTES_MAX
         if self._resized_at + LATE_AFTER <= now:
             if is_late:
                 self._window, self._resized_at = max(WINDOW_MIN, min(backlog, self._window or backlog) // 2), now
@@ -90,5 +99,5 @@ class UplinkGuard:
             self._older.append(entry := self._newer.popleft())
             self._newer_bytes -= entry[1]
             self._older_bytes += entry[1]
-        while self._older and self._older[0][0] + FORGET_AFTER <= now:
+        while self._older and self._older[0][0] < max(self._sent_until, now - FORGET_AFTER):
             self._older_bytes -= self._older.popleft()[1]
