@@ -3,6 +3,8 @@
 import pytest
 from term_cluster import TermCluster
 
+from raclette.chain.presets import sample_key
+from raclette.chain.transaction import sign_transfer
 from raclette.gossip.events import Topic, Verb
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node.consensus.bridge_routes import OVERDUE_AFTER
@@ -122,6 +124,21 @@ def test_liar_deposes_no_leader_by_a_payment_that_only_others_get(protocol: str,
     assert not leaders_given_up(cluster.run(5_000))
 
 
+@pytest.mark.parametrize("protocol", ["pbft", "simplex", "hotstuff"])
+def test_liar_deposes_no_leader_by_a_payment_that_becomes_executable_later(protocol: str) -> None:
+    cluster = started(protocol=protocol)
+    liar, *others = backups(cluster)
+    cluster.keep = lambda sender, receiver, sent: sender != liar or sent.kind not in ("transactions", "ihave", "gone")
+    fields = {"chain_id": cluster.genesis.chain_id, "to": bytes(20), "value": 1}
+    first, second, third = (sign_transfer(sample_key(0), nonce=nonce, **fields) for nonce in range(3))
+    cluster.inject(others[-1], liar, encode_transactions([first, third]))
+    cluster.run(3_000)
+    for index in set(range(SIZE)) - {liar}:
+        cluster.inject(index, liar, encode_transactions([second]))
+    assert not leaders_given_up(cluster.run(5_000))
+    assert not len(cluster.node(others[-1]).mempool)
+
+
 def test_repair_is_in_time_for_a_short_timeout() -> None:
     cluster = started()
     cluster.change(range(SIZE), parameters={"view_timeout_ms": 200})
@@ -145,15 +162,15 @@ def test_leader_behind_an_unreported_gap_gets_the_backlog_and_then_each_payment_
     assert not len(cluster.run(20).node(origin).mempool)
 
 
-@pytest.mark.parametrize("protocol", ["pbft", "mysticeti"])
-def test_requests_make_a_node_name_its_backlog_once_to_each_leader(protocol: str) -> None:
+@pytest.mark.parametrize(("protocol", "overdue_ms"), [("pbft", 1_000), ("mysticeti", 2_500)])
+def test_requests_make_a_node_name_its_backlog_once_to_each_leader(protocol: str, overdue_ms: int) -> None:
     cluster = started(SIZE + 1, flood_max=15, protocol=protocol)
     cluster.keep = lambda sender, receiver, sent: False
     raws = sample_transfers(400, 1, cluster.genesis.chain_id, accounts=20)
     for raw in raws:
         cluster.submit(5, raw)
     request = encode_announcement(Verb.GRAFT, Topic.TRANSACTIONS, [cluster.node(5).decode(raws[0]).hash])
-    cluster.run(1_000).sent.clear()
+    cluster.run(overdue_ms).sent.clear()
     for _ in range(10):
         for requester in (0, 1, SIZE):
             cluster.inject(5, requester, request)

@@ -17,15 +17,19 @@ from raclette.gossip.events import Topic
 from raclette.node.consensus.thin_relay import ThinRelay
 from raclette.node.outbound import Outbound
 from raclette.node.peers.gossip_handler import GossipHandler
-from raclette.primitives.units import MILLISECOND
+from raclette.primitives.units import MILLISECOND, SECOND
 
 OWNER, TIMER = "overdue", "look"
 # The delay is this long, or a quarter of a leader's timeout if that is less. Normally a proposal comes sooner.
 DELAY_MAX, DELAY_MIN = 500 * MILLISECOND, 20 * MILLISECOND
+# The delay where no leader can be given up for a transaction. Another one soon orders it, so repair is a last resort.
+DELAY_WITHOUT_LEADERS = 2 * SECOND
 # The transactions that one look names to a leader that has requested none.
 SAMPLE = 8
 # The most that are pushed to one that has.
 PUSHED_MAX = 64
+# A sample for more peers than these is only announced, since few of them are about to lead.
+NAMED_MAX = 2
 # After so many new heads, a quarter of the delay suffices.
 HEADS = 3
 
@@ -66,18 +70,26 @@ class OverdueTransactions:
     def __len__(self) -> int:
         return len(self._overdue) + sum(len(batch.ids) for batch in self._recent)
 
-    def set_leader_timeout(self, timeout: int) -> None:
-        """Fit the delay to the time after which the engine gives up a leader; 0 if it never does."""
-        self._delay = max(DELAY_MIN, min(DELAY_MAX, timeout // 4)) if timeout else DELAY_MAX
+    def set_leader_timeout(self, timeout: int | None) -> None:
+        """Fit the delay to the time after which the engine gives up a leader; 0 if unknown, None if it never does."""
+        if timeout is None:
+            self._delay = DELAY_WITHOUT_LEADERS
+        else:
+            self._delay = max(DELAY_MIN, min(DELAY_MAX, timeout // 4)) if timeout else DELAY_MAX
 
     def publish(self, ids: tuple[bytes, ...], origin: bytes | None) -> None:
         """Gossip transactions from the peer `origin`, or from a client, to the peers that need this node's copy."""
         audience = None if origin is None else self._relay.of_transactions(origin)
         self._gossip.publish(Topic.TRANSACTIONS, ids, origin, audience)
         if self._relay.repairs:
+            self._recent.append(_Batch(ids, self._out.now, self._heads))
+            self.watch()
+
+    def watch(self) -> None:
+        """Look after the delay. Call whenever the engine is told of pending work, for which it may give up a leader."""
+        if self._relay.repairs:
             if self._look_at is None:
                 self._waiting_since = self._out.now
-            self._recent.append(_Batch(ids, self._out.now, self._heads))
             self._look_within(self._delay)
 
     def requested(self, peer: bytes, ids: Collection[bytes]) -> None:
@@ -104,25 +116,30 @@ class OverdueTransactions:
         """Tell the leaders of overdue transactions."""
         self._look_at, still = None, self._out.now - self._waiting_since
         self._collect()
-        if sample := self._take_sample():
-            leaders, proposed = self._relay.leaders(), self._proposed()
-            if unproposed := [one for one in sample if one not in proposed]:
-                # The last is only announced, so that a leader that lacks it shows this by a request.
-                self._tell(leaders, unproposed, pushed_max=len(unproposed) - 1)
-            # REP-22: a liar can announce a transaction and withhold it, or list it in a proposal that fails.
-            if still >= (self._delay if unproposed else 2 * self._delay):
-                self._gossip.push(leaders, Topic.TRANSACTIONS, [best.hash for best in self._mempool.best(1)])
-        if self._overdue or self._recent:
+        best = [one.hash for one in self._mempool.best(1) if self._mempool.is_executable(one.hash)]
+        if best and self._relay.repairs:
+            sample = self._take_sample()
+            if sample or still >= self._delay:
+                self._tell_leaders(sample, best, still)
+        if best or self._recent:
             self._look_within(max(self._delay // 2, still // 4))  # while no block comes, the engine's timeouts grow too
+
+    def _tell_leaders(self, sample: list[bytes], best: list[bytes], still: int) -> None:
+        leaders, proposed = self._relay.leaders(), self._proposed()
+        if unproposed := [one for one in sample if one not in proposed]:
+            # The last is only announced, so that a leader that lacks it shows this by a request.
+            self._tell(leaders, unproposed, pushed_max=len(unproposed) - 1 if len(leaders) <= NAMED_MAX else 0)
+        # REP-22: a liar can announce a transaction and withhold it, or list it in a proposal that fails.
+        if still >= (2 * self._delay if best[0] in proposed else self._delay):
+            self._gossip.push(leaders, Topic.TRANSACTIONS, best)
 
     def _collect(self) -> None:
         """Add the transactions that have become overdue."""
-        is_executable = self._mempool.is_executable
         if len(self._overdue) > 2 * len(self._mempool):
-            self._overdue = OrderedDict(item for item in self._overdue.items() if is_executable(item[0]))
+            self._overdue = OrderedDict(item for item in self._overdue.items() if item[0] in self._mempool)
         newly_overdue: list[bytes] = []
         while self._recent and self._is_overdue(self._recent[0]):
-            newly_overdue += filter(is_executable, self._recent.popleft().ids)
+            newly_overdue += filter(self._mempool.__contains__, self._recent.popleft().ids)
         if not self._overdue:
             self._told.clear()
         if newly_overdue:
@@ -131,16 +148,17 @@ class OverdueTransactions:
 
     def _is_overdue(self, batch: _Batch) -> bool:
         # A tenth is waived, so that the look for a burst's first transaction covers all of it.
-        wait = self._delay // 4 if self._heads >= batch.heads + HEADS else self._delay * 9 // 10
-        return batch.time + wait <= self._out.now
+        is_passed_over = self._heads >= batch.heads + HEADS and self._delay <= DELAY_MAX
+        return batch.time + (self._delay // 4 if is_passed_over else self._delay * 9 // 10) <= self._out.now
 
     def _take_sample(self) -> list[bytes]:
-        """Return the overdue transactions whose turn it is, and forget those before them that no block can take."""
+        """Return the overdue transactions whose turn it is and that a block can take; forget those that have left."""
         sample: list[bytes] = []
         for _ in range(len(self._overdue)):
             transaction_hash, look = self._overdue.popitem(last=False)
-            if self._mempool.is_executable(transaction_hash):
+            if transaction_hash in self._mempool:
                 self._overdue[transaction_hash] = look
+            if self._mempool.is_executable(transaction_hash):
                 sample.append(transaction_hash)
                 if len(sample) == SAMPLE:
                     break
