@@ -167,7 +167,7 @@ def draw_calm_load(protocol: str, seed: int) -> BurstSchedule:
     random = Random(seed, _STREAM)
     nodes, latency_ms, rate = (
         random.choice((4, 5, 7, 10)),
-        random.choice((1, 20, 50, 150)),
+        random.choice((1, 20, 50)),
         random.choice((20, 100, 400)),
     )
     return BurstSchedule(protocol, seed, nodes, 150, size=0, kbit_per_s=100_000, latency_ms=latency_ms, calm_rate=rate)

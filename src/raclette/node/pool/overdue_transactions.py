@@ -17,13 +17,14 @@ from raclette.gossip.events import Topic
 from raclette.node.consensus.thin_relay import ThinRelay
 from raclette.node.outbound import Outbound
 from raclette.node.peers.gossip_handler import GossipHandler
-from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.primitives.units import MILLISECOND
 
 OWNER, TIMER = "overdue", "look"
 # The delay is this long, or a quarter of a leader's timeout if that is less. Normally a proposal comes sooner.
 DELAY_MAX, DELAY_MIN = 500 * MILLISECOND, 20 * MILLISECOND
-# The delay where no leader can be given up for a transaction. Another one soon orders it, so repair is a last resort.
-DELAY_WITHOUT_LEADERS = 2 * SECOND
+# The delay where no leader can be given up for a transaction. Such engines take longer to order one, and
+# several heads may pass meanwhile.
+DELAY_WITHOUT_LEADERS = 700 * MILLISECOND
 # The transactions that one look names to a leader that has requested none.
 SAMPLE = 8
 # The most that are pushed to one that has.
@@ -70,6 +71,10 @@ class OverdueTransactions:
     def __len__(self) -> int:
         return len(self._overdue) + sum(len(batch.ids) for batch in self._recent)
 
+    @property
+    def _interval(self) -> int:
+        return min(self._delay, DELAY_MAX) // 2
+
     def set_leader_timeout(self, timeout: int | None) -> None:
         """Fit the delay to the time after which the engine gives up a leader; 0 if unknown, None if it never does."""
         if timeout is None:
@@ -105,7 +110,7 @@ class OverdueTransactions:
         """Look again soon, since the engine now starts its timeout anew."""
         self._waiting_since, self._heads = self._out.now, self._heads + 1
         if self._look_at is not None:
-            self._look_within(self._delay // 2)
+            self._look_within(self._interval)
 
     def _look_within(self, delay: int) -> None:
         if self._look_at is None or self._out.now + delay < self._look_at:
@@ -122,7 +127,7 @@ class OverdueTransactions:
             if sample or still >= self._delay:
                 self._tell_leaders(sample, best, still)
         if best or self._recent:
-            self._look_within(max(self._delay // 2, still // 4))  # while no block comes, the engine's timeouts grow too
+            self._look_within(max(self._interval, still // 4))  # while no block comes, the engine's timeouts grow too
 
     def _tell_leaders(self, sample: list[bytes], best: list[bytes], still: int) -> None:
         leaders, proposed = self._relay.leaders(), self._proposed()
