@@ -11,7 +11,7 @@ docstrings describe the wrong behaviour. `MUTANTS` gives each bug an id, and nam
 - A *promise* is an acknowledged transaction. If it is evicted, a periodic *sweep* returns it to the mempool.
 """
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -123,10 +123,16 @@ def _accept_extra_transaction(executor: Executor, block: Block, parent: Header) 
         executor._limits = limits
 
 
-def _publish_only_own(gossip: GossipHandler, topic: Topic, ids: tuple[bytes, ...], origin: bytes | None = None) -> None:
+def _publish_only_own(
+    gossip: GossipHandler,
+    topic: Topic,
+    ids: tuple[bytes, ...],
+    origin: bytes | None = None,
+    audience: Collection[bytes] | None = None,
+) -> None:
     """Do not forward transactions that came from a peer. `origin` is that peer, or None for the node's own."""
     if topic is not Topic.TRANSACTIONS or origin is None:
-        _publish(gossip, topic, ids, origin)
+        _publish(gossip, topic, ids, origin, audience)
 
 
 def _copy_only_grants(
