@@ -2,6 +2,7 @@
 
 import shutil
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
@@ -27,6 +28,7 @@ from raclette.protocols.hybrid.snail import RECORD
 from raclette.protocols.hybrid.snail_archive import BLOCK, DAY, END, NUMBER
 from raclette.protocols.hybrid.snail_chain import SnailChain
 from raclette.protocols.nakamoto.seal import HashSeal
+from raclette.sim.config import SimConfig
 from raclette.sim.faults import Crash
 from raclette.store.contract import FORMAT_FIRST, FORMAT_WITH_ARCHIVE, Batch, Store, Table
 from raclette.store.database import read_identity
@@ -120,6 +122,9 @@ def test_archive_changes_no_answer_of_nodes_that_crash_and_sync_from_genesis(
         Crash((seconds - 20) * SECOND, 1, "clean", lasting=4 * SECOND),
         Crash(1, 3, lasting=(seconds - 10) * SECOND, wipe=True),
     )
+
+    # The archive's writes would otherwise delay a frame, and so lead to other blocks.
+    monkeypatch.setattr("test_hybrid_world.SimConfig", partial(SimConfig, fsync_us=0))
 
     def run() -> list[SnailChain]:
         story = simulate(nodes=4, committee=3, seconds=seconds, count=10, faults=faults, **parameters)
